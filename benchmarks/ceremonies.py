@@ -10,20 +10,21 @@ from nacl.signing import SigningKey
 from mpc.certificate import Certificate, Statement
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
-from mpc.pairs import Pairs
+from mpc.pairs import Pairs, PendingPairs
 from mpc.session import KEYGEN, RESHARE, Dealer, PairSetup, Participant, SessionContext
 
 
 @dataclass(frozen=True)
 class Run:
     """A finished ceremony. seconds, traffic: processor time and bytes sent per participant; shares, pairs: by
-    index."""
+    index; afterwards: processor time in which a participant finishes its pairs, when the run is over."""
 
     certificate: Certificate
     shares: Mapping[int, KeyShare]
     pairs: Mapping[int, Pairs]
     seconds: float
     traffic: int
+    afterwards: float
 
 
 def key_gen(threshold: int, size: int, pair_setup: PairSetup = PairSetup.NONE) -> Run:
@@ -49,10 +50,11 @@ def print_table(title: str, rows: Sequence[tuple[str, Sequence[Run]]]) -> None:
     """rows: group and its runs; prints milliseconds, and the bytes that a participant sends."""
     width = max(len(group) for group, _ in rows)
     print(title)
-    print(f"{'group':>{width}} {'min':>8} {'median':>8} {'max':>8} {'bytes':>8}")
+    print(f"{'group':>{width}} {'min':>8} {'median':>8} {'max':>8} {'later':>8} {'bytes':>8}")
     for group, runs in rows:
         seconds = [run.seconds for run in runs]
-        figures = (1000 * each(seconds) for each in (min, statistics.median, max))
+        later = statistics.median(run.afterwards for run in runs)
+        figures = (1000 * each for each in (min(seconds), statistics.median(seconds), max(seconds), later))
         print(f"{group:>{width}}", *(f"{figure:8.2f}" for figure in figures), f"{runs[0].traffic:8}")
 
 
@@ -97,7 +99,7 @@ def _run(
 ) -> Run:
     signers = {index: signer_of(index) for index in context.indices}
     shares: dict[int, KeyShare] = {}
-    pairs: dict[int, Pairs] = {}
+    pending: dict[int, PendingPairs] = {}
     began = time.process_time()
     machines, steps, traffic = {}, {}, 0
     for index, sign in signers.items():
@@ -112,11 +114,15 @@ def _run(
             if step.pending is not None:
                 shares[index] = step.pending
             if step.pairs is not None:
-                pairs[index] = step.pairs
+                pending[index] = step.pairs
     elapsed = time.process_time() - began
+    pairs = {index: each.finish() for index, each in pending.items()}
+    afterwards = time.process_time() - began - elapsed
     certificates = [step.certificate for step in steps.values()]
     first = certificates[0]
     if first is None or any(certificate != first for certificate in certificates):
         raise RuntimeError("participants disagree")
     first.verify()
-    return Run(first, shares, pairs, elapsed / context.size, traffic // context.size)
+    return Run(
+        first, shares, pairs, elapsed / context.size, traffic // context.size, afterwards / context.size
+    )

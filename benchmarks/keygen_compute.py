@@ -4,7 +4,8 @@ storage.
     python -m benchmarks.keygen_compute [--runs N] [--groups 2-of-3,14-of-20] [--ecdsa]
 
 A run's figure is its processor time divided by n: hello, deal, checks, statement, both signatures and the
-certificate.
+certificate. `later` comes on top: the median time in which a participant finishes its pairs for ECDSA, for
+which the ceremony does not wait.
 """
 
 import argparse

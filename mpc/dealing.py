@@ -92,7 +92,7 @@ from mpc.errors import (
     WrongState,
 )
 from mpc.keyshare import KeyShare
-from mpc.pairs import Pairs, deal_slot, hello_slot, pair_up
+from mpc.pairs import PendingPairs, deal_slot, hello_slot, pair_up
 from mpc.polynomial import commit
 from mpc.protocol import BROADCAST, Outgoing, Step
 from mpc.sealing import public_key, seal
@@ -320,13 +320,14 @@ class Dealing:
             check_echo(index, deal.echo, ssid)
         dealt = {index: deals[index] for index in context.dealer_indices}
         others = {index: deal for index, deal in dealt.items() if index != self.index}
-        check_deals(context, self._rules, ssid, self._hellos(), others)
+        hellos = self._hellos()
+        check_deals(context, self._rules, ssid, hellos, others)
         check_distinct(context, dealt)
         statement = derive_statement(context, self._rules, ssid, deals)
         transcript = next_transcript(context, ssid, ROUND_DEAL, bodies)
 
         share: KeyShare | None = None
-        pairs: Pairs | None = None
+        pairs: PendingPairs | None = None
         if self.index in context.receiver_indices:
             received: dict[int, tuple[bytes, ...]] = {}
             for dealer, deal in others.items():
@@ -344,8 +345,7 @@ class Dealing:
                 raise UnknownFault("inconsistent_sum", "every share is good and their sum is not")
             if context.pair_setup:
                 seed = pair_seed(self._secrets.receiving_seed)
-                by_index = pair_up(context, ssid, self.index, seed, self._hellos(), deals)
-                pairs = Pairs(statement.certificate_hash(), self.index, by_index)
+                pairs = pair_up(statement, self.index, seed, hellos, deals)
         body = Prepared(transcript, self._signature(prepared_message(statement))).encode()
         return self._advance(bodies, transcript, body, _Secrets(), statement, share, pairs)
 
@@ -417,7 +417,7 @@ class Dealing:
         kept: _Secrets,
         statement: Statement | None = None,
         pending: KeyShare | None = None,
-        pairs: Pairs | None = None,
+        pairs: PendingPairs | None = None,
     ) -> Step:
         self._transcript = transcript
         self._bodies = (*self._bodies[:-1], bodies, {self.index: body})

@@ -4,11 +4,15 @@ For each other holder there are two batches of base transfers, one in each direc
 senders' points travel in the slot of hello, the receivers' in that of deal. Both are broadcast: everybody's
 transcript covers them, though only one holder uses each part. All secrets follow from one seed, so that a
 step that runs again sends the same bytes (R23).
+
+Three quarters of the arithmetic come after the last point was sent, and no message depends on them. So the
+dealing only checks the points, and gives out `PendingPairs`, which its holder finishes when it has the time.
 """
 
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from mpc.base_ot import (
     CHOICES_SIZE,
@@ -22,6 +26,7 @@ from mpc.base_ot import (
     receive,
     send,
 )
+from mpc.certificate import Statement
 from mpc.curves import SECP256K1
 from mpc.dealing_messages import Deal, Hello
 from mpc.encoding import HASH_SIZE, Reader, Writer, encode_fields, parse_record
@@ -31,6 +36,7 @@ from mpc.transfer import Transfer
 
 _PAIR_SIZE = CHOICES_SIZE + 3 * TRANSFERS * SEED_SIZE
 MAX_PAIRS_BYTES = MAX_PAIRED * (_PAIR_SIZE + 2) + 64
+MAX_PENDING_BYTES = MAX_PAIRED * (POINT_SIZE + 2 * OFFER_SIZE + 2) + 128
 
 
 @dataclass(frozen=True, repr=False)
@@ -81,6 +87,66 @@ def _read_pairs(reader: Reader) -> Pairs:
     return Pairs(certificate_hash, index, by_index)
 
 
+class Exchanged(NamedTuple):
+    """What a holder and one other have published for each other.
+
+    sender: the other's B; own, theirs: each one's points as receiver, OFFER_SIZE bytes.
+    """
+
+    sender: bytes
+    own: bytes
+    theirs: bytes
+
+
+@dataclass(frozen=True)
+class PendingPairs:
+    """All that a holder's `Pairs` follow from, and as secret as they are.
+
+    certificate_hash, index: as there; ssid: of the dealing; seed: 32 bytes, never in repr; by_index: for
+    every other holder.
+    """
+
+    certificate_hash: bytes
+    index: int
+    ssid: bytes
+    seed: bytes = field(repr=False)
+    by_index: Mapping[int, Exchanged] = field(repr=False)
+
+    def finish(self) -> Pairs:
+        """The same pairs whenever it runs; nothing that another holder sent can make it fail (`pair_up`)."""
+        secret, pairs = _sender_secret(self.seed), {}
+        for other, (sender, own, theirs) in self.by_index.items():
+            point = SECP256K1.parse_point(sender)
+            chosen = receive(Transfer(self.ssid, other, self.index), self.seed, own, point)
+            pairs[other] = Pair(chosen, send(Transfer(self.ssid, self.index, other), secret, theirs))
+        return Pairs(self.certificate_hash, self.index, pairs)
+
+    def encode(self) -> bytes:
+        """The record, secret included: the caller encrypts it."""
+        writer = Writer().u8(1, "version").fixed(self.certificate_hash, HASH_SIZE).u16(self.index)
+        writer.fixed(self.ssid, HASH_SIZE).fixed(self.seed, SEED_SIZE).u16(len(self.by_index))
+        for index, (sender, own, theirs) in sorted(self.by_index.items()):
+            writer.u16(index).fixed(sender, POINT_SIZE).fixed(own, OFFER_SIZE).fixed(theirs, OFFER_SIZE)
+        return writer.done()
+
+    @classmethod
+    def parse(cls, data: bytes) -> "PendingPairs":
+        """Raises EncodingError."""
+        return parse_record(data, MAX_PENDING_BYTES, _read_pending)
+
+
+def _read_pending(reader: Reader) -> PendingPairs:
+    if reader.u8("version") != 1:
+        raise EncodingError("pending_pairs.version", "is not known")
+    certificate_hash, index = reader.fixed(HASH_SIZE, "certificate_hash"), reader.u16("index")
+    ssid, seed = reader.fixed(HASH_SIZE, "ssid"), reader.fixed(SEED_SIZE, "seed")
+    by_index = {}
+    for _ in range(reader.u16("pairs")):
+        other, sender = reader.u16("pairs.index"), reader.fixed(POINT_SIZE, "sender")
+        by_index[other] = Exchanged(sender, *reader.vector(2, OFFER_SIZE, "offers"))
+    return PendingPairs(certificate_hash, index, ssid, seed, by_index)
+
+
 def hello_slot(context: SessionContext, seed: bytes) -> bytes:
     """What a participant publishes in round 0: a receiver's point B; seed: secret, empty for pure dealers."""
     return SECP256K1.base_multiply(_sender_secret(seed)).encoded if context.pair_setup and seed else b""
@@ -93,25 +159,16 @@ def deal_slot(context: SessionContext, ssid: bytes, index: int, seed: bytes) -> 
 
 
 def pair_up(
-    context: SessionContext,
-    ssid: bytes,
-    index: int,
-    seed: bytes,
-    hellos: Mapping[int, Hello],
-    deals: Mapping[int, Deal],
-) -> dict[int, Pair]:
+    statement: Statement, index: int, seed: bytes, hellos: Mapping[int, Hello], deals: Mapping[int, Deal]
+) -> PendingPairs:
     """A receiver's pairs with all others, from everybody's slots. Raises MalformedMessage."""
-    secret = _sender_secret(seed)
-    pairs = {}
+    context, by_index = statement.context, {}
     for other in context.other_receivers(index):
-        mine, theirs = (_offer(context, deals, *pair) for pair in ((index, other), (other, index)))
-        try:
-            point = SECP256K1.parse_point(hellos[other].pair_setup)
-            chosen = receive(Transfer(ssid, other, index), seed, mine, point)
-            pairs[other] = Pair(chosen, send(Transfer(ssid, index, other), secret, theirs))
-        except InvalidPoint as error:
-            raise MalformedMessage(other, "pair_setup", error.detail) from None
-    return pairs
+        own, theirs = (_offer(context, deals, *pair) for pair in ((index, other), (other, index)))
+        # Before `prepared` is signed: later nobody could be named, and the set could not sign (R25).
+        check_points(other, hellos[other].pair_setup + theirs)
+        by_index[other] = Exchanged(hellos[other].pair_setup, own, theirs)
+    return PendingPairs(statement.certificate_hash(), index, statement.ssid, seed, by_index)
 
 
 def check_points(index: int, slot: bytes) -> None:

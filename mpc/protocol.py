@@ -13,7 +13,7 @@ from typing import Protocol
 
 from mpc.certificate import Certificate
 from mpc.keyshare import KeyShare
-from mpc.pairs import Pairs
+from mpc.pairs import PendingPairs
 from mpc.session import Participant, SessionContext, Sign
 
 __all__ = ["BROADCAST", "Machine", "Outgoing", "Participant", "SessionContext", "Sign", "Step"]
@@ -37,13 +37,13 @@ class Outgoing:
 class Step:
     """What a machine wants done.
 
-    outgoing: send these; pending, pairs: store this share, and what goes with it for ECDSA, durably before
-    sending (R25); certificate: the run has succeeded.
+    outgoing: send these; pending, pairs: store this share, and what goes with it for ECDSA, finished or not,
+    durably before sending (R25); certificate: the run has succeeded.
     """
 
     outgoing: tuple[Outgoing, ...] = ()
     pending: KeyShare | None = None
-    pairs: Pairs | None = None
+    pairs: PendingPairs | None = None
     certificate: Certificate | None = None
 
 

@@ -150,5 +150,5 @@ class Run:
         if step.pending is not None:
             sealed["share"] = self._keys.seal(self.key, "share", step.pending.encode())
         if step.pairs is not None:
-            sealed["pairs"] = self._keys.seal(self.key, "pairs", step.pairs.encode())
+            sealed["pairs"] = self._keys.seal(self.key, "pairs", step.pairs.finish().encode())
         self.key = self._keys.change(self.key, **changes, **sealed)

@@ -191,6 +191,11 @@ _PAYMENTS = (
 _INTRODUCTIONS = """CREATE TABLE introductions (
     digest TEXT NOT NULL, node_id TEXT NOT NULL, introducer TEXT NOT NULL, word TEXT NOT NULL,
     delivered BIGINT NOT NULL, PRIMARY KEY (digest, node_id, introducer))"""
+# What ECDSA's pairs follow from, until they are in `sealed`. In their row: 0.1.0 erases it with the share.
+_PENDING_PAIRS = (
+    "ALTER TABLE share_pairs ADD COLUMN pending BLOB",
+    "CREATE INDEX share_pairs_pending ON share_pairs (session_id) WHERE pending IS NOT NULL",
+)
 STEPS = (
     Step("0.1.0", _RELEASED, only_adds=True),
     Step("0.2.0", (_HISTORY,), only_adds=True),
@@ -200,6 +205,7 @@ STEPS = (
     Step("0.2.0", (_FREEZES,), only_adds=True),
     Step("0.2.0", _PAYMENTS, only_adds=True),
     Step("0.2.0", (_INTRODUCTIONS,), only_adds=True),
+    Step("0.2.0", _PENDING_PAIRS, only_adds=True),
 )
 
 # Which steps a database has had. only_adds: 1 or 0, for programs that do not know the step.

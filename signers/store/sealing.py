@@ -61,7 +61,7 @@ class Secret:
 
 @dataclass(frozen=True)
 class Place:
-    """Where a sealed record belongs; kind: identity, session, share or pairs.
+    """Where a sealed record belongs; kind: identity, session, share, pairs or pending pairs.
 
     The rest is empty where it has no meaning.
     """

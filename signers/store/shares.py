@@ -73,12 +73,29 @@ class Shares:
         values = {name: value for name, value in vars(record).items() if name != "number"}
         insert(self._database, "share_sets", values)
 
-    def add_pairs(self, session_id: str, sealed: bytes) -> None:
-        """Store what goes with a set's share for ECDSA (mpc.pairs)."""
-        insert(self._database, "share_pairs", {"session_id": session_id, "sealed": sealed})
+    def add_pending_pairs(self, session_id: str, sealed: bytes) -> None:
+        """Store what the pairs follow from that go with a set's share for ECDSA (mpc.pairs)."""
+        insert(self._database, "share_pairs", {"session_id": session_id, "sealed": b"", "pending": sealed})
+
+    def pending_pairs(self, session_id: str) -> bytes:
+        """What `add_pending_pairs` stored; empty once they are finished."""
+        sql = "SELECT pending FROM share_pairs WHERE session_id = ? AND pending IS NOT NULL"
+        rows = self._database.rows(sql, (session_id,))
+        return rows[0][0] if rows else b""
+
+    def with_pending_pairs(self) -> list[ShareRecord]:
+        """Certified sets whose pairs are not finished."""
+        sql = "SELECT session_id FROM share_pairs WHERE pending IS NOT NULL"
+        records = (self.of_session(session_id) for (session_id,) in self._database.rows(sql))
+        return [record for record in records if record is not None and record.state == FINAL]
+
+    def finish_pairs(self, session_id: str, sealed: bytes) -> None:
+        """Store the pairs in place of what they follow from; nothing for a set that was erased meanwhile."""
+        sql = "UPDATE share_pairs SET sealed = ?, pending = NULL WHERE session_id = ?"
+        self._database.execute(sql, (sealed, session_id))
 
     def pairs(self, session_id: str) -> bytes:
-        """What `add_pairs` stored; empty for a set without, or after a backup was restored (R30)."""
+        """What `finish_pairs` stored; empty for a set without, or after a backup was restored (R30)."""
         rows = self._database.rows("SELECT sealed FROM share_pairs WHERE session_id = ?", (session_id,))
         return rows[0][0] if rows else b""
 

@@ -281,7 +281,8 @@ class Node:
         taken = outbox.mark_delivered(self.store, answer)
         self.store.requests.note_delivered()
         # Read again: the operator may have tightened the rules during the long poll.
-        return self._process(answer, self._current_policy()) or taken or heard
+        moved = self._process(answer, self._current_policy()) or taken or heard
+        return moved or (not self.busy and self.signing.pairing.finish_one())
 
     @property
     def busy(self) -> bool:

@@ -37,6 +37,7 @@ from signers.store.store import Store
 from signers.vault.ceremonies import Ceremony, VaultCeremonies, index_of
 from signers.vault.hello import HelloRound
 from signers.vault.inbox import Equivocation, open_abort, open_round
+from signers.vault.pairing import PENDING_PAIRS
 from signers.vault.settle import Settlement, usable_share
 from signers.vault.witness import keep_evidence, keep_fault
 from wire.abort import Abort
@@ -211,7 +212,7 @@ class Runner:
         pending = self._pending(record, ceremony, step)
         pairs = b""
         if pending is not None and step.pairs is not None:
-            place = share_place(pending, self._identity.node_id, "pairs")
+            place = share_place(pending, self._identity.node_id, PENDING_PAIRS)
             pairs = self._data_key.seal(place, step.pairs.encode())
         sealed = self._ceremonies.seal(ceremony, machine)
         with self._store.database.transaction():
@@ -230,7 +231,7 @@ class Runner:
             if pending is not None:
                 self._store.shares.add(pending)
                 if pairs:
-                    self._store.shares.add_pairs(record.session_id, pairs)
+                    self._store.shares.add_pending_pairs(record.session_id, pairs)
             elif step.certificate is not None:
                 self._settlement.adopt(record, ceremony, step.certificate)
                 self._store.sessions.finish(record.session_id, machine.round)

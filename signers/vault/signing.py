@@ -33,9 +33,9 @@ from signers.store.outcome import open_share
 from signers.store.requests import SUCCEEDED
 from signers.store.sealing import DataKey
 from signers.store.sessions import OutgoingMessage
-from signers.store.shares import share_place
 from signers.store.store import Store
 from signers.vault.inbox import Equivocation, open_abort, open_round
+from signers.vault.pairing import Pairing
 from signers.vault.runner import DEADLINE_MS
 from signers.vault.settle import usable_share
 from wire.abort import Abort
@@ -88,6 +88,7 @@ class Signing:
         self._identity = identity
         self._data_key = data_key
         self._checks = checks
+        self.pairing = Pairing(store, identity.node_id, data_key)
         self._sessions: dict[str, _Session] = {}
         # The last that have ended, of which an order to start may still be on its way.
         self._ended: deque[str] = deque(maxlen=4 * MAX_CEREMONIES)
@@ -233,9 +234,7 @@ class Signing:
             if len(self._shares) >= _MAX_OPEN_SHARES:
                 self._shares.clear()
             share = open_share(record, self._identity.node_id, self._data_key)
-            sealed = self._store.shares.pairs(record.session_id)
-            where = share_place(record, self._identity.node_id, "pairs")
-            opened = share, Pairs.parse(self._data_key.open(where, sealed)) if sealed else None
+            opened = share, self.pairing.open(record)
             self._shares[record.session_id] = opened
         return made_in, *opened
 

@@ -189,7 +189,7 @@ class Ceremony:
         if step.pending is not None:
             self.shares[receiver] = step.pending
         if step.pairs is not None:
-            self.pairs[receiver] = step.pairs
+            self.pairs[receiver] = step.pairs.finish()
         if step.certificate is not None:
             self.certificates[receiver] = step.certificate
 

@@ -8,7 +8,7 @@ from mpc.base_ot import OFFER_SIZE, POINT_SIZE
 from mpc.bits import unpack
 from mpc.dealing import Dealing
 from mpc.errors import EncodingError, MalformedMessage
-from mpc.pairs import Pair, Pairs
+from mpc.pairs import Pair, Pairs, PendingPairs
 from mpc.session import PairSetup
 from tests.mpc.ceremony import Ceremony, complete_for_ecdsa, make_context, reshare
 
@@ -70,7 +70,36 @@ def test_r23_a_step_that_runs_again_gives_the_same_points_and_secrets() -> None:
         assert first == second
         ceremony.run_round(number)
         assert ceremony.sent[number + 1][1] == first.outgoing[0].body
-    assert first.pairs == ceremony.pairs[1]
+    assert first.pairs.finish() == ceremony.pairs[1]
+
+
+def test_r25_what_is_stored_before_prepared_is_enough_to_finish() -> None:
+    ceremony = running(1)
+    pending = ceremony.machines[1].receive(ceremony.inbox(1, 1)).pairs
+    assert pending is not None
+    assert repr(pending.seed) not in repr(pending)
+    stored = pending.encode()
+    for other in (2, 3):
+        ceremony.deliver(other, 1)
+    assert all_fit({**ceremony.pairs, 1: PendingPairs.parse(stored).finish()})
+    for spoilt in (stored[:-1], stored + b"\0", b"\2" + stored[1:]):
+        with pytest.raises(EncodingError):
+            PendingPairs.parse(spoilt)
+
+
+@pytest.mark.parametrize(("number", "back"), [(0, POINT_SIZE), (1, POINT_SIZE), (1, OFFER_SIZE)])
+def test_18_r25_nothing_is_prepared_with_a_point_that_could_not_be_finished(number: int, back: int) -> None:
+    ceremony = running(number)
+    body = ceremony.sent[number][2]
+    # The last part of a deal is for the last holder.
+    at = len(body) - back
+    # No point has the x 5.
+    ceremony.forge(number, 2, body[:at] + b"\2" + (5).to_bytes(32, "big") + body[at + POINT_SIZE :])
+    if number == 0:
+        ceremony.run_round(0)
+    with pytest.raises(MalformedMessage, match="pair_setup") as caught:
+        ceremony.machines[3].receive(ceremony.inbox(3, 1))
+    assert caught.value.index == 2
 
 
 @pytest.mark.parametrize(("number", "size"), [(0, POINT_SIZE), (1, 2 * OFFER_SIZE)])

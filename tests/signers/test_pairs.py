@@ -19,9 +19,12 @@ from signers.store.bans import Bans
 from signers.store.database import open_database
 from signers.store.schema import bring_forward
 from signers.store.shares import share_place
-from signers.vault.node import open_store
+from signers.vault.node import Node, open_store
+from signers.vault.pairing import Pairing
 from tests.mpc.ceremony import Ceremony, complete_for_ecdsa
 from tests.mpc.signing import SigningSession, signing_context
+from tests.signers.mailbox import SUCCEEDED
+from tests.signers.test_signing import ECDSA, sign
 from tests.signers.world import GROUP, World
 
 pytestmark = pytest.mark.paired
@@ -47,6 +50,7 @@ def _no_space(descriptor: int, data: bytes, at: int) -> int:
 @pytest.mark.slow
 def test_r30_pairs_are_sealed_for_their_set_and_gone_with_its_share(world: World) -> None:
     world.keygen()
+    world.sync()
     store, node = world.store("a"), world.nodes["a"]
     (record,) = store.shares.of_group(GROUP)
     sealed, data_key = store.shares.pairs(record.session_id), node.data_key
@@ -56,6 +60,71 @@ def test_r30_pairs_are_sealed_for_their_set_and_gone_with_its_share(world: World
         data_key.open(share_place(record, world.node_id("a")), sealed)
     store.shares.erase(record.session_id)
     assert store.shares.pairs(record.session_id) == b""
+
+
+@pytest.fixture
+def unfinished(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
+    """Nodes that have made a key, and have not been idle since."""
+    with monkeypatch.context() as patch:
+        patch.setattr(Pairing, "finish_one", lambda _: False)
+        world.keygen()
+    assert all(is_pending(world, name) for name in world.names)
+    return world
+
+
+def is_pending(world: World, name: str) -> bool:
+    shares = world.store(name).shares
+    (record,) = shares.of_group(GROUP)
+    pending = bool(shares.pending_pairs(record.session_id))
+    assert pending != bool(shares.pairs(record.session_id))
+    return pending
+
+
+@pytest.mark.slow
+def test_r25_pairs_are_finished_once_after_a_restart_and_when_nothing_else_goes_on(
+    unfinished: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = unfinished.restart("a")
+    with monkeypatch.context() as patch:
+        patch.setattr(Node, "busy", True)
+        unfinished.sync("a")
+        assert not node.sync_once(0)
+    assert is_pending(unfinished, "a")
+    assert node.sync_once(0)
+    assert not is_pending(unfinished, "a")
+    assert not node.sync_once(0)
+
+
+@pytest.mark.slow
+def test_a_signature_does_not_wait_until_its_signers_are_idle(
+    unfinished: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Pairing, "finish_one", lambda _: False)
+    request = unfinished.ask.sign(ECDSA)
+    sign(unfinished, request, "a", "c")
+    assert request.state == SUCCEEDED
+    assert [name for name in unfinished.names if is_pending(unfinished, name)] == ["b"]
+
+
+@pytest.mark.slow
+def test_pairs_that_do_not_open_keep_no_node_from_its_work(
+    unfinished: World, caplog: pytest.LogCaptureFixture
+) -> None:
+    unfinished.store("a").database.execute("UPDATE share_pairs SET pending = ?", (bytes(100),))
+    for _ in range(3):
+        unfinished.sync("a")
+    assert not unfinished.nodes["a"].sync_once(0)
+    assert caplog.text.count("event=not_paired") == 1
+
+
+@pytest.mark.slow
+def test_r26_unfinished_pairs_are_gone_with_the_share_and_do_not_come_back(unfinished: World) -> None:
+    shares = unfinished.store("a").shares
+    (record,) = shares.with_pending_pairs()
+    shares.erase(record.session_id)
+    assert shares.pending_pairs(record.session_id) == b""
+    shares.finish_pairs(record.session_id, b"late")
+    assert shares.pairs(record.session_id) == b""
 
 
 def test_77_r31_a_ban_is_about_one_set_and_survives_a_restart(world: World) -> None:

@@ -91,6 +91,16 @@ def test_a_ceremony_with_a_node_on_postgres_restarted_between_all_rounds(world: 
     assert len({world.nodes[name].keys()[0].root_keys for name in world.names}) == 1
 
 
+@pytest.mark.paired
+def test_the_service_signer_finishes_its_pairs_before_it_rests(world: ServiceWorld) -> None:
+    world.finish(approved(world))
+    world.restart("s").run_until_idle(0)
+    shares = world.store("s").shares
+    (record,) = shares.final()
+    assert shares.pairs(record.session_id)
+    assert not shares.with_pending_pairs()
+
+
 def test_the_database_of_the_service_signer_holds_no_share_in_the_clear(world: ServiceWorld) -> None:
     request = approved(world)
     world.finish(request)
