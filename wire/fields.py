@@ -6,7 +6,8 @@ from typing import Self
 
 from wire.canonical import MAX_SAFE_INTEGER, Json
 
-_HEX = re.compile(r"(?:[0-9a-f]{2})*")
+# Not in pairs: a repeated group takes ten times as long.
+_HEX = re.compile(r"[0-9a-f]*")
 _VISIBLE = re.compile(r"[!-~]+")
 
 
@@ -29,7 +30,7 @@ class Fields:
     error: Callable[[str, str], Exception] = WireError
 
     def __init__(self, value: Json, path: str) -> None:
-        if not isinstance(value, Mapping):
+        if not isinstance(value, (dict, Mapping)):  # asking Mapping takes long
             raise self.error(path, "must be an object")
         self._left = dict(value)
         self._path = path
@@ -92,7 +93,7 @@ class Fields:
     def data(self, name: str, *, low: int = 0, high: int) -> bytes:
         """A lower-case hex string of `low` to `high` bytes."""
         value = self.take(name)
-        if not isinstance(value, str) or len(value) > 2 * high or not _HEX.fullmatch(value):
+        if not isinstance(value, str) or len(value) > 2 * high or len(value) % 2 or not _HEX.fullmatch(value):
             raise self.error(self.path(name), f"must be at most {2 * high} lower-case hex digits")
         if len(value) < 2 * low:
             raise self.error(self.path(name), f"must be at least {2 * low} lower-case hex digits")
@@ -117,8 +118,8 @@ class Fields:
 
     def objects(self, name: str, *, max_length: int = 256) -> list[Self]:
         """A list of objects, each to be read and ended by the caller."""
-        entries = self.list(name, max_length=max_length)
-        return [type(self)(entry, f"{self.path(name)}[{position}]") for position, entry in enumerate(entries)]
+        entries, path = self.list(name, max_length=max_length), self.path(name)
+        return [type(self)(entry, f"{path}[{position}]") for position, entry in enumerate(entries)]
 
     def list(self, name: str, *, max_length: int = 256) -> Sequence[Json]:
         value = self.take(name)

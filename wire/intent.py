@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from hashlib import sha256
-from typing import Annotated
+from typing import Annotated, Self
 
 from mpc.curves import CURVE_NAMES, curve_named
 from mpc.errors import MPCError
@@ -195,6 +195,13 @@ class Intent(Record):
     @cached_property
     def _digest(self) -> bytes:
         return intent_digest(self.encode())
+
+    @classmethod
+    def _read(cls, data: bytes) -> Self:
+        intent = super()._read(data)
+        # An intent has one text (R8), so it need not be written again to be hashed.
+        vars(intent)["_digest"] = intent_digest(data)
+        return intent
 
     def check(self, fields: Fields) -> None:
         """What a type does not use is empty, so that no two texts mean the same."""

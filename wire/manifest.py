@@ -51,7 +51,7 @@ class Manifest(Record):
     def participants(self) -> int:
         return len(self.holders)
 
-    @property
+    @cached_property
     def node_ids(self) -> tuple[str, ...]:
         return tuple(card.node_id for card in self.holders)
 

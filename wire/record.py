@@ -150,11 +150,15 @@ class Record:
         change it.
         """
         if len(data) > _MAX_KEPT_BYTES:
-            return cls.from_json(parse_canonical(data, max_bytes=cls.MAX_BYTES))
-        return cls._read(data)
+            return cls._read(data)
+        return cls._kept(data)
 
     @classmethod
     @lru_cache(maxsize=256)
+    def _kept(cls, data: bytes) -> Self:
+        return cls._read(data)
+
+    @classmethod
     def _read(cls, data: bytes) -> Self:
         return cls.from_json(parse_canonical(data, max_bytes=cls.MAX_BYTES))
 

@@ -60,7 +60,8 @@ def test_r8_what_one_type_has_is_there_or_not_but_never_empty(type: str, name: s
 
 @pytest.mark.parametrize("type", TYPES)
 def test_round_trips(type: str) -> None:
-    assert Intent.parse(intent(type).encode()) == intent(type)
+    read = Intent.parse(intent(type).encode())
+    assert (read, read.digest()) == (intent(type), intent(type).digest())
 
 
 def put(value: Any, path: Path) -> Any:
@@ -172,6 +173,7 @@ def test_r8_a_field_that_the_type_does_not_use_is_empty(type: str) -> None:
         ("items", {"items": [ITEM | {"message": "00" * 65_537}] * 2}),
         (r"items\[0\].message", {"items": [ITEM | {"message": "0x00"}]}),
         (r"items\[0\].message", {"items": [ITEM | {"message": "AB"}]}),
+        (r"items\[0\].message", {"items": [ITEM | {"message": "abc"}]}),
         (r"items\[0\].path\[1\]", {"items": [ITEM | {"path": [0, 1 << 31]}]}),
         (r"items\[0\].path\[0\]", {"items": [ITEM | {"path": [True]}]}),
         (r"items\[0\].path", {"items": [ITEM | {"path": "m/0"}]}),
