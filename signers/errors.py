@@ -13,6 +13,8 @@ def plain(text: str, limit: int = 1 << 15) -> str:
     and empty letters could make a screen show something else than what it says. NFC, so that it has a JSON
     form (R8).
     """
+    if text.isascii() and text.isprintable():
+        return text[:limit]
     safe = "".join(character if is_visible(character) else "?" for character in text[:limit])
     return unicodedata.normalize("NFC", safe)[:limit]
 

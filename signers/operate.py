@@ -1,5 +1,6 @@
 """Running a node as a process: one per state folder, stopped by SIGTERM or SIGINT, no core dumps."""
 
+import gc
 import logging
 import os
 import resource
@@ -34,6 +35,7 @@ def log_to_stderr() -> None:
     """How every process of a node logs."""
     # The format shows none of these, and looking them up took half the time of a line.
     logging.logThreads = logging.logProcesses = logging.logMultiprocessing = False
+    logging._srcfile = None  # as "Optimization" in Python's Logging HOWTO says
     logging.basicConfig(
         stream=sys.stderr,
         level=logging.INFO,
@@ -47,6 +49,8 @@ def run_node(store: Store, secret: Secret, state_dir: Path) -> None:
     with serving(store, state_dir):
         node = Node.unlock(store, secret, state_dir)
         log.info("event=started node=%s software=%s", node.identity.node_id, __version__)
+        # The program itself lives as long as the process: no collection need go through it again.
+        gc.freeze()
         node.run(time.sleep)
 
 

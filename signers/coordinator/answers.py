@@ -141,7 +141,9 @@ class Documents(_Texts):
         return DecreeDocuments(**{name: getattr(self, name) for name in _Texts.__annotations__})
 
     def proofs(self) -> str:
-        """Certificates and decrees as one canonical JSON text, to keep beside the others."""
+        """Certificates and decrees as one canonical JSON text, to keep beside the others; "" for none."""
+        if not self.certificates and not self.decrees:
+            return ""
         said = self.to_json()
         return canonical_bytes({name: said[name] for name in ("certificates", "decrees")}).decode()
 

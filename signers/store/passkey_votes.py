@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from signers.store.database import Database
-from signers.store.requests import OPEN, STRENGTH
+from signers.store.requests import IS_OPEN, STRENGTH
 from signers.store.rows import put
 from wire.approval import DECISIONS
 from wire.canonical import canonical_bytes, parse_json
@@ -66,10 +66,8 @@ class PasskeyVotes:
     def open_of(self, node_id: str) -> list[KeptVote]:
         """The holder's votes about open requests, refused ones too."""
         rows = self._database.rows(
-            """SELECT vote, passkey_votes.code FROM passkey_votes
-            JOIN requests ON requests.digest = passkey_votes.digest
-            WHERE node_id = ? AND requests.state = ? ORDER BY passkey_votes.digest""",
-            (node_id, OPEN),
+            f"SELECT vote, code FROM passkey_votes WHERE node_id = ? AND {IS_OPEN} ORDER BY digest",  # noqa: S608
+            (node_id,),
         )
         return [KeptVote(_vote(vote), code) for vote, code in rows]
 

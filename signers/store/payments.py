@@ -29,7 +29,10 @@ class Payments:
     def add(self, digest: str, vault_id: str, payments: Iterable[Payment]) -> None:
         """Those of one request; once, however often it is tried."""
         for position, each in enumerate(payments):
-            self._database.execute("DELETE FROM payments WHERE time <= ?", (each.time - DAY_MS,))
+            if not each.paid and not each.slots:
+                continue  # no limit counts it, and a commit waits for the disk
+            sql = "DELETE FROM payments WHERE vault_id = ? AND time <= ?"
+            self._database.execute(sql, (vault_id, each.time - DAY_MS))
             row = {
                 "digest": digest,
                 "position": position,

@@ -14,6 +14,8 @@ from wire.policy import VaultPolicy, policy_hash
 # Verdicts of this node: ask its operator, approve by rule, not take part, or only be told (R17).
 ASK, AUTO, REFUSED, NOTICE = "ask", "auto", "refused", "notice"
 OPEN = "open"
+# Of a row with the digest of a request. As a join SQLite would go through all such rows that there are.
+IS_OPEN = "digest IN (SELECT digest FROM requests WHERE state = 'open')"
 SUCCEEDED = "succeeded"
 # Where an own decision came from (R10, R13, R33); others come from the coordinator or from round 0.
 OPERATOR, RULE, PASSKEY, CODE, PEER = "operator", "rule", "passkey", "code", "peer"
@@ -79,12 +81,16 @@ class Requests:
         self._database = database
         # Own decisions that the coordinator has, and of which this is not written down yet.
         self._delivered: dict[tuple[str, str], Approval] = {}
+        # No less than the text that the open requests take, while the database has this revision.
+        self._at_most = 0
+        self._revision: object = None
 
     def save(self, record: RequestRecord) -> None:
         """Write a new request, or a new verdict about a known one (which is then reported again if it
         refuses)."""
         row = {**vars(record), "refusal_sent": 0}
         put(self._database, "requests", "digest", row, keep=("state", "attempt", "result"))
+        self._at_most += sum(len(row[name]) for name in (*_TEXTS, "proofs"))
 
     def get(self, digest: str) -> RequestRecord | None:
         return next(iter(select(self._database, RequestRecord, "requests WHERE digest = ?", digest)), None)
@@ -130,14 +136,20 @@ class Requests:
         )
         return [row[0] for row in rows]
 
-    def kept_bytes(self) -> int:
-        """How much text the open requests take."""
-        rows = self._database.rows(
-            """SELECT SUM(LENGTH(intent) + LENGTH(manifest) + LENGTH(source_manifest) + LENGTH(policy)
-            + LENGTH(new_policy) + LENGTH(proofs)) FROM requests WHERE state = ?""",
-            (OPEN,),
-        )
-        return int(rows[0][0] or 0)
+    def fewer_than(self, count: int, size: int) -> bool:
+        """Whether fewer requests are open than `count`, with less text than `size`."""
+        if self._database.rows("SELECT COUNT(*) FROM requests WHERE state = ?", (OPEN,))[0][0] >= count:
+            return False
+        revision = self._database.revision()
+        if revision is None or revision != self._revision or self._at_most >= size:
+            # Only then, for it reads all their text.
+            rows = self._database.rows(
+                """SELECT SUM(LENGTH(intent) + LENGTH(manifest) + LENGTH(source_manifest) + LENGTH(policy)
+                + LENGTH(new_policy) + LENGTH(proofs)) FROM requests WHERE state = ?""",
+                (OPEN,),
+            )
+            self._at_most, self._revision = int(rows[0][0] or 0), revision
+        return self._at_most < size
 
     def close(self, digest: str, state: str) -> None:
         """Note how a request ended. One that this node had no part in is forgotten, decisions never are
@@ -165,13 +177,16 @@ class Requests:
             WHERE digest = ?""",
             (REFUSED, code, message, OPEN, digest),
         )
+        self._revision = None
 
     def enter_attempt(self, digest: str, attempt: int) -> bool:
         """Raise the highest attempt; False if it does not rise (R20)."""
         changed = self._database.execute(
-            "UPDATE requests SET attempt = ?, state = ? WHERE digest = ? AND attempt < ? AND result = ''",
-            (attempt, OPEN, digest, attempt),
+            "UPDATE requests SET attempt = ? WHERE digest = ? AND attempt < ? AND result = ''",
+            (attempt, digest, attempt),
         )
+        if changed:
+            self.open_again(digest)
         return changed == 1
 
     def set_result(self, digest: str, result: str) -> None:
@@ -179,7 +194,9 @@ class Requests:
 
     def open_again(self, digest: str) -> None:
         """The coordinator shows a request as open that it had closed."""
-        self._database.execute("UPDATE requests SET state = ? WHERE digest = ?", (OPEN, digest))
+        sql = "UPDATE requests SET state = ? WHERE digest = ? AND state <> ?"
+        if self._database.execute(sql, (OPEN, digest, OPEN)):
+            self._revision = None
 
     def deliver_again(self) -> None:
         """Hand in once more what was said about open requests, but no approval of what is refused now, and no
@@ -260,11 +277,8 @@ class Requests:
 
     def undelivered_decisions(self) -> list[Approval]:
         """Own decisions about open requests that the coordinator has not confirmed."""
-        rows = self._database.rows(
-            """SELECT approval FROM decisions JOIN requests ON requests.digest = decisions.digest
-            WHERE origin <> ? AND delivered = 0 AND requests.state = ? ORDER BY decisions.digest""",
-            (PEER, OPEN),
-        )
+        source = f"decisions WHERE origin <> ? AND delivered = 0 AND {IS_OPEN} ORDER BY digest"
+        rows = self._database.rows(f"SELECT approval FROM {source}", (PEER,))  # noqa: S608
         found = [_approval(text) for (text,) in rows]
         return [each for each in found if (each.digest.hex(), each.decision) not in self._delivered]
 

@@ -195,8 +195,7 @@ class Decisions:
 
     def _room(self) -> bool:
         """Whether another request may be stored: a hostile coordinator must not fill the disk."""
-        requests = self._store.requests
-        if len(requests.open_digests()) < MAX_OPEN_REQUESTS and requests.kept_bytes() < MAX_KEPT_BYTES:
+        if self._store.requests.fewer_than(MAX_OPEN_REQUESTS, MAX_KEPT_BYTES):
             return True
         log.warning("event=too_many_requests limit=%d bytes=%d", MAX_OPEN_REQUESTS, MAX_KEPT_BYTES)
         return False

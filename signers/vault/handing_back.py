@@ -43,8 +43,9 @@ class HandingBack:
         A site that cannot do this is no reason not to call it: it is asked again later.
         """
         if not self._may_be_another:
-            waits = self._lacking or self._store.requests.any_refused(_BEHIND)
-            if not waits or time.monotonic() - self._looked_at < _PAUSE_S:
+            if time.monotonic() - self._looked_at < _PAUSE_S:
+                return False
+            if not self._lacking and not self._store.requests.any_refused(_BEHIND):
                 return False
         self._may_be_another, self._looked_at = False, time.monotonic()
         try:
