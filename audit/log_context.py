@@ -14,7 +14,7 @@ def fields() -> dict[str, str]:
 
 @contextmanager
 def about(**ids: str) -> Iterator[None]:
-    """Put these ids on every line written inside, beside those from outside: request_id, node_id, job_id,
+    """Put these ids on every line written inside, beside those from outside: request_id, node_id,
     tss_request_id, ceremony_id. Threads and tasks begun inside inherit them."""
     token = _fields.set({**fields(), **ids})
     try:

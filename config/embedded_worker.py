@@ -1,6 +1,6 @@
 """The Celery worker and its beat as threads of the one web process: nothing to install for a first run.
 
-Correct although everything in memory is lost with the process: the job rows say what is due, and the first
+Correct although everything in memory is lost with the process: the rows say what is due, and the first
 sweep after a start rings for it. Production runs `celery worker` and `celery beat` instead.
 """
 

@@ -1,4 +1,4 @@
-"""Requests, ceremonies and jobs in the admin; what changes them are services and nodes."""
+"""Requests and ceremonies in the admin; what changes them are services and nodes."""
 
 from django.contrib import admin
 from django.urls import reverse
@@ -11,7 +11,6 @@ from tss.models import (
     Evidence,
     Freeze,
     Introduction,
-    Job,
     Message,
     Participant,
     ProvedSet,
@@ -139,9 +138,3 @@ class IntroductionAdmin(ReadOnlyAdmin):
 class ReportedSetAdmin(ReadOnlyAdmin):
     organisation_path = "group__vault__organisation"
     list_display = ("group", "node", "epoch", "noticed_at")
-
-
-@admin.register(Job)
-class JobAdmin(ReadOnlyAdmin):
-    list_display = ("kind", "reference", "due_at", "leased_until", "fence", "attempts", "done_at")
-    list_filter = ("kind",)

@@ -1,101 +1,133 @@
-"""Due work as rows: a lease with a fence decides who works, the broker only rings (runtime/)."""
+"""What is due for a worker, as requests and ceremonies say it themselves; the broker only rings.
 
+An approved request is due at once, an open ceremony when a round has had its time. `look_at` overrules that:
+it is the end of a worker's turn, or what the worker has said, until the row moves on. It only saves work: of
+two workers at once the first wins by the compare-and-swap of the request.
+"""
+
+import uuid
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import Any
 
 from django.conf import settings
-from django.db.models import F, QuerySet
-from django.utils import timezone
+from django.db import transaction
+from django.db.models import F, Q, QuerySet, Value
+from django.db.models.functions import Coalesce, Least
 
-from runtime import clock, leases, workers
-from runtime.prepared import Statement, at_once
-from runtime.together import alteration
-from tss.models import Job, JobKind
+from runtime import clock, workers
+from tss.models import Ceremony, CeremonyState, State, TssRequest
 
-RUN_JOB = "tss.tasks.run_job"
-_RETRY_S = 5
-
-
-def ring(*, kind: JobKind, reference: str, due_at: datetime | None = None) -> None:
-    """Make the job of `reference` due (now, unless told otherwise); its worker is called after the commit.
-
-    A row that exists is rung again, also while somebody works on it: Lease.finish then sees the new time.
-    """
-    due = due_at or clock.stamp()
-    open_jobs = Job.objects.filter(kind=kind, reference=reference, done_at__isnull=True)
-    if not open_jobs.update(due_at=due):
-        # Nothing to do where somebody else has made it in between: that one is as new.
-        Job.objects.bulk_create([Job(kind=kind, reference=reference, due_at=due)], ignore_conflicts=True)
-    if due_at is None:
-        for job_id in open_jobs.values_list("pk", flat=True):
-            workers.call_after_commit(RUN_JOB, job_id)
+DO_JOB = "tss.tasks.do_job"
+_RETRY = timedelta(seconds=5)
 
 
-def close(*, kind: JobKind, reference: str) -> None:
-    """Mark the job of `reference` as done; whoever still works on it finds its lease gone."""
-    at_once(closing(kind, reference))
+class JobKind(StrEnum):
+    """Of an approved request; of a ceremony."""
+
+    START_CEREMONY = "start_ceremony"
+    DRIVE_CEREMONY = "drive_ceremony"
 
 
-def closing(kind: JobKind, reference: str) -> Statement:
-    """What `close` does, for runtime.prepared.at_once."""
-    changes = {"done_at": timezone.now(), "leased_until": None}
-    return alteration(Job, {"kind": kind.value, "reference": reference}, changes, "AND done_at IS NULL")
+def ring(kind: JobKind, reference: str) -> None:
+    """Call a worker, after the commit, for a row that has become due."""
+    workers.call_after_commit(DO_JOB, kind.value, reference)
 
 
-def deliver(job_id: int) -> None:
-    """Call a worker for the job; when the broker is down the sweeper does it later."""
-    workers.call(RUN_JOB, job_id)
+def ring_waiting(vault_id: uuid.UUID) -> None:
+    """Let the approved requests of the vault wait no longer."""
+    # Then, and one by one: whoever counts votes locks several requests, in another order.
+    transaction.on_commit(lambda: _ring_waiting(vault_id), robust=True)
 
 
-def due(limit: int = 100) -> list[int]:
-    """The ids of jobs that nobody works on and whose time has come."""
+def _ring_waiting(vault_id: uuid.UUID) -> None:
+    waiting = _open(JobKind.START_CEREMONY).filter(vault=vault_id)
+    for request_id in waiting.values_list("pk", flat=True):
+        waiting.filter(pk=request_id).update(look_at=clock.stamp())
+        deliver(JobKind.START_CEREMONY, request_id)
+
+
+def deliver(kind: JobKind, reference: str) -> None:
+    """Call a worker now; when the broker is down the sweeper does it later."""
+    workers.call(DO_JOB, kind.value, reference)
+
+
+def due(limit: int = 100) -> list[tuple[JobKind, str]]:
+    """What nobody works on although its time has come, the oldest first."""
     # Not a stamp: who sweeps is to notice a clock that was set.
-    now = clock.now()
-    return list(
-        Job.objects.filter(leases.free(), done_at__isnull=True, due_at__lte=now)
-        .order_by("due_at")
-        .values_list("pk", flat=True)[:limit]
-    )
+    return [(JobKind(kind), reference) for _, kind, reference in _oldest(clock.now(), limit)]
 
 
 def oldest_due_s() -> float | None:
     """For how long the oldest of them has been due, seconds; None where there is none."""
     now = clock.now()
-    free = Job.objects.filter(leases.free(), done_at__isnull=True, due_at__lte=now)
-    due_at = free.order_by("due_at").values_list("due_at", flat=True).first()
-    return (now - due_at).total_seconds() if due_at else None
+    return next((max(0.0, (now - since).total_seconds()) for since, _, _ in _oldest(now, 1)), None)
+
+
+def count() -> int:
+    """How many rows a worker will look at, now or later."""
+    requests, ceremonies = (_open(kind).values("pk") for kind in JobKind)
+    return requests.union(ceremonies, all=True).count()
 
 
 def release_all() -> None:
-    """Free every job at once; only where all workers are known to be gone."""
-    Job.objects.filter(done_at__isnull=True, leased_until__isnull=False).update(leased_until=None)
+    """End every turn at once; only where all workers are known to be gone."""
+    for kind in JobKind:
+        _open(kind).filter(look_at__gt=clock.stamp()).update(look_at=clock.stamp())
 
 
-@dataclass
-class Lease(leases.Lease[Job]):
-    """The right to work on a job."""
+@dataclass(frozen=True)
+class Turn:
+    """Until then no other worker takes the row, unless it moves on."""
 
-    @property
-    def job(self) -> Job:
-        return self.row
+    kind: JobKind
+    reference: str
+    until: datetime
 
-    def finish(self, next_due: datetime | None) -> bool:
-        """End the work: done (None) or due again later. False: the job was rung meanwhile, go on working."""
-        changes = {"done_at": timezone.now()} if next_due is None else {"due_at": next_due}
-        if self.mine().filter(due_at=self.job.due_at).update(leased_until=None, **changes):
-            return True
-        self.job.refresh_from_db()
-        return self.job.fence != self.fence or self.job.done_at is not None
+    def finish(self, look_at: datetime | None) -> None:
+        """Say when to look again, None: it is done. Of no effect where the row has moved on meanwhile."""
+        mine = _open(self.kind).filter(pk=self.reference, look_at=self.until)
+        # An open ceremony that no step can end, of spoilt rows, must not be the oldest of every sweep.
+        (mine if look_at else mine.filter(state=CeremonyState.STALLED)).update(look_at=look_at)
 
     def postpone(self) -> None:
-        """Give the job back after a failure, to be tried again; expiry and deadlines end what never works."""
-        self.mine().update(leased_until=None, due_at=clock.stamp() + timedelta(seconds=_RETRY_S))
-
-    def mine(self) -> "QuerySet[Job]":
-        return super().mine().filter(done_at__isnull=True)
+        """Have it tried again after a failure; expiry and deadlines end what never works."""
+        self.finish(clock.now() + _RETRY)
 
 
-def claim(job_id: int) -> Lease | None:
-    """Take the job if it is due and nobody holds it."""
-    due_now = Job.objects.filter(pk=job_id, done_at__isnull=True, due_at__lte=clock.stamp())
-    return Lease.claim(due_now, seconds=settings.QUORATE["JOB_LEASE_S"], attempts=F("attempts") + 1)
+def claim(kind: JobKind, reference: str) -> Turn | None:
+    """Take the row if it is due."""
+    now = clock.now()
+    until = now + timedelta(seconds=settings.QUORATE["JOB_LEASE_S"])
+    counted = {"looks": F("looks") + 1} if kind is JobKind.DRIVE_CEREMONY else {}
+    taken = _due(kind, now).filter(pk=reference).update(look_at=until, **counted)
+    return Turn(kind, reference, until) if taken else None
+
+
+def _open(kind: JobKind) -> QuerySet[Any]:
+    if kind is JobKind.START_CEREMONY:
+        return TssRequest.objects.filter(state=State.APPROVED)
+    # One that has stalled waits for nothing but its last message, which sets `look_at` (R26).
+    return Ceremony.objects.filter(
+        Q(state=CeremonyState.OPEN) | Q(state=CeremonyState.STALLED, look_at__isnull=False)
+    )
+
+
+def _due(kind: JobKind, now: datetime) -> QuerySet[Any]:
+    """With `since`."""
+    rows: QuerySet[Any] = _open(kind).annotate(since=Coalesce("look_at", _by_itself(kind)))
+    # `updated_at` is by the clock of some machine: it tells the age, and decides nothing.
+    at_once = Q(look_at=None) if kind is JobKind.START_CEREMONY else Q()
+    return rows.filter(Q(since__lte=now) | at_once)
+
+
+def _by_itself(kind: JobKind) -> F | Least:
+    if kind is JobKind.START_CEREMONY:
+        return F("updated_at")
+    return Least("deadline", F("progress_at") + timedelta(seconds=settings.QUORATE["ROUND_TIMEOUT_S"]))
+
+
+def _oldest(now: datetime, limit: int) -> list[tuple[datetime, str, str]]:
+    requests, ceremonies = (_due(kind, now).values_list("since", Value(kind.value), "pk") for kind in JobKind)
+    return list(requests.union(ceremonies, all=True).order_by("since")[:limit])

@@ -17,7 +17,6 @@ from tss.models import (
     Approval,
     Ceremony,
     CeremonyState,
-    Job,
     Message,
     RequestEvent,
     State,
@@ -57,8 +56,7 @@ def _alive() -> Metric:
 
 
 def _jobs() -> Iterator[Metric]:
-    waiting = Job.objects.filter(done_at__isnull=True)
-    yield GaugeMetricFamily("quorate_jobs_open", "Jobs that are not done.", waiting.count())
+    yield GaugeMetricFamily("quorate_jobs_open", "Jobs that are not done.", jobs.count())
     oldest = jobs.oldest_due_s()
     yield GaugeMetricFamily(
         "quorate_job_oldest_due_seconds",

@@ -1,4 +1,4 @@
-"""TSS requests, approvals, ceremonies with their mailbox, share sets and due jobs.
+"""TSS requests, approvals, ceremonies with their mailbox, and share sets.
 
 The constraints carry the rules: one open request per target group that changes it, one running ceremony per
 vault key that changes shares (R24), one value per mailbox slot (R22), one decision per holder. Changed by
@@ -12,7 +12,6 @@ from django.db.models import Q
 from django.utils import timezone
 
 from mpc.signing import EARLY
-from runtime.models import Leased
 from vaults.models import Group, Node, Organisation, Vault
 
 
@@ -91,6 +90,8 @@ class TssRequest(models.Model):
     created_at = models.DateTimeField(default=timezone.now)
     updated_at = models.DateTimeField(default=timezone.now)
     expires_at = models.DateTimeField()
+    # Of an approved one: when a worker looks at it, if not at once (tss.jobs).
+    look_at = models.DateTimeField(null=True, blank=True)
 
     class Meta:
         verbose_name = "TSS request"
@@ -147,6 +148,8 @@ class TssRequest(models.Model):
                 condition=Q(state__in=("AwaitingApproval", "Approved")),
                 name="waiting_request_by_expiry",
             ),
+            # What waits for a worker; a Sign that begins with its last approval never enters it.
+            models.Index(fields=["vault"], condition=Q(state="Approved"), name="approved_request"),
         ]
 
     def __str__(self) -> str:
@@ -332,6 +335,10 @@ class Ceremony(models.Model):
     progress_at = models.DateTimeField(default=timezone.now)
     deadline = models.DateTimeField()
     finished_at = models.DateTimeField(null=True, blank=True)
+    # When a worker looks at it, if not when the round's time is over (tss.jobs); how often one has since the
+    # last progress.
+    look_at = models.DateTimeField(null=True, blank=True)
+    looks = models.PositiveIntegerField(default=0, db_default=0)
 
     class Meta:
         verbose_name_plural = "ceremonies"
@@ -347,6 +354,7 @@ class Ceremony(models.Model):
         indexes: ClassVar = [
             # Asked for with every call of a node.
             models.Index(fields=["state"], condition=Q(state="open"), name="open_ceremony"),
+            models.Index(fields=["state"], condition=Q(state="stalled"), name="stalled_ceremony"),
         ]
 
     def __str__(self) -> str:
@@ -570,37 +578,3 @@ class Freeze(models.Model):
 
     def __str__(self) -> str:
         return f"{self.vault_id} by {self.node_id}"
-
-
-class JobKind(models.TextChoices):
-    START_CEREMONY = "start_ceremony"
-    DRIVE_CEREMONY = "drive_ceremony"
-
-
-class Job(Leased):
-    """Work that is due.
-
-    A row lives until its work is done; Redis only rings for it, so a lost message costs time only.
-    """
-
-    kind = models.CharField(max_length=20, choices=JobKind.choices)
-    reference = models.CharField(max_length=64)
-    due_at = models.DateTimeField(default=timezone.now)
-    attempts = models.PositiveIntegerField(default=0)
-    created_at = models.DateTimeField(default=timezone.now)
-    done_at = models.DateTimeField(null=True, blank=True)
-
-    class Meta:
-        constraints: ClassVar = [
-            models.UniqueConstraint(
-                fields=["kind", "reference"],
-                condition=Q(done_at__isnull=True),
-                name="one_open_job_per_reference",
-            ),
-        ]
-        indexes: ClassVar = [
-            models.Index(fields=["due_at"], condition=Q(done_at__isnull=True), name="open_job_by_due_time"),
-        ]
-
-    def __str__(self) -> str:
-        return f"{self.kind} {self.reference}"

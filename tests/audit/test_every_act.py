@@ -68,7 +68,8 @@ ACTS = {
 }
 # Steps inside another service's transaction, whose row tells of them; what reads; what calls those above.
 NO_ACT = {
-    *("count_group", "hold_vault", "share_vault", "sharing_vault", "promote_group", "supersede_main"),
+    *("count_group", "promote_group", "supersede_main"),
+    *("hold_vault", "holding_vault", "share_vault", "sharing_vault"),
     *("announce_vault", "announce_policy", "mark_exported", "restore_group", "restore_node"),
     *("recheck", "expired", "expire_overdue", "ask_for_first_key"),
     *("can_ask_again", "ask_again", "replace_request"),

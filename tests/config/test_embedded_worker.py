@@ -19,7 +19,7 @@ call_command("migrate", verbosity=0)
 from config import embedded_worker
 from runtime import signs
 from tests.tss.nodes import Site, fresh
-from tss.models import Job
+from tss.models import TssRequest
 
 def until(probe, what):
     end = time.monotonic() + 20
@@ -29,7 +29,7 @@ def until(probe, what):
 
 site = Site.make()
 request = site.approved()  # rung before anybody works, as before a crash
-Job.objects.update(leased_until="2999-01-01T00:00:00Z")  # held by a process that is gone
+TssRequest.objects.update(look_at="2999-01-01T00:00:00Z")  # held by a process that is gone
 embedded_worker.start()
 embedded_worker.start()
 until(lambda: fresh(request).state == "Running", "the first sweep starts what was left")

@@ -127,7 +127,6 @@ ORGANISATION = {
 SITE = {
     "audit": "auditcheckpoint checkpointwitness",
     "auth": "user",
-    "tss": "job",
     "vaults": "rowcount signedrequest",
     "webhooks": "nodepresence",
 }

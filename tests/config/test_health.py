@@ -20,7 +20,7 @@ from runtime import signs
 from tests.services import provide_redis
 from tests.services.server import free_port
 from tests.tss.nodes import Site
-from tss.models import Job, JobKind
+from tss.models import TssRequest
 from vaults.models import Node
 from webhooks.models import Delivery, OutboxEvent, WebhookEndpoint
 
@@ -94,9 +94,13 @@ def test_a_clock_that_is_wrong_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
     assert (status, body["checks"]["clock"]) == (200, "off")
 
 
+def approved_90_s_ago() -> None:
+    Site.make().approved()
+    TssRequest.objects.update(updated_at=timezone.now() - timedelta(seconds=90))
+
+
 def test_a_late_job_is_told_and_no_reason_to_take_the_site_away() -> None:
-    due = timezone.now() - timedelta(seconds=90)
-    Job.objects.create(kind=JobKind.START_CEREMONY, reference="x", due_at=due)
+    approved_90_s_ago()
     status, body = ready()
     assert (status, body["checks"]["jobs"]) == (200, "late")
     assert body["oldest_due_job_s"] >= 90
@@ -105,8 +109,7 @@ def test_a_late_job_is_told_and_no_reason_to_take_the_site_away() -> None:
 @pytest.mark.usefixtures("workers")
 def test_who_asks_for_jobs_hears_of_late_ones() -> None:
     assert Client().get("/readyz?jobs=1").status_code == 200
-    due = timezone.now() - timedelta(seconds=90)
-    Job.objects.create(kind=JobKind.START_CEREMONY, reference="x", due_at=due)
+    approved_90_s_ago()
     assert Client().get("/readyz?jobs=1").status_code == 503
 
 

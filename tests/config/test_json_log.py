@@ -16,7 +16,7 @@ from config.asgi import application
 from config.json_log import JsonFormatter, RefusalsInOneLine
 from tests.tss.nodes import Site, run_job
 from tss.ceremonies import driver
-from tss.models import JobKind
+from tss.jobs import JobKind
 
 logger = logging.getLogger("quorate.test")
 
@@ -109,11 +109,10 @@ async def call(path: str) -> dict[str, Any]:
 def test_a_jobs_lines_name_what_it_works_on(site: Site, lines: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     request = site.approved()
 
-    def step(reference: str, lease: Any) -> None:
+    def step(reference: str) -> None:
         logger.info("working")
 
     monkeypatch.setitem(driver._STEPS, JobKind.START_CEREMONY, step)
     assert run_job(JobKind.START_CEREMONY, request.id)
     (line,) = [line for line in lines() if line["message"] == "working"]
     assert line["tss_request_id"] == request.id
-    assert line["job_id"].isdigit()

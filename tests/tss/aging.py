@@ -24,10 +24,10 @@ from tests.tss.nodes import drive, fresh, run_job
 from tests.tss.real_nodes import NAMES, RealSite
 from tss.ceremonies import certificates
 from tss.documents import context_of, session_context
+from tss.jobs import JobKind
 from tss.models import (
     Approval,
     Ceremony,
-    JobKind,
     Participant,
     Proofs,
     RequestEvent,

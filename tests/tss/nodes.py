@@ -20,7 +20,8 @@ from tss import services
 from tss.builders import Wish
 from tss.ceremonies import driver, mailbox, statements
 from tss.documents import any_context_of, context_of, signing_context_of, start_of
-from tss.models import Ceremony, Job, JobKind, Message, State, TssRequest
+from tss.jobs import JobKind
+from tss.models import Ceremony, Message, State, TssRequest
 from tss.nodes import cards
 from tss.representation import milliseconds
 from tss.requests import decisions, passkey_votes
@@ -334,8 +335,7 @@ class Site:
         """Let a worker look at an approved request now; a Sign has begun with its last approval."""
         if request.type == "Sign" and fresh(request).state != State.APPROVED:
             return
-        job = Job.objects.filter(kind=JobKind.START_CEREMONY, reference=request.id, done_at__isnull=True)
-        job.update(due_at=request.created_at)
+        TssRequest.objects.filter(pk=request.pk).update(look_at=None)
         run_job(JobKind.START_CEREMONY, request.id)
 
     def start(self, request: TssRequest) -> Ceremony:
@@ -401,14 +401,11 @@ def and_close(act: Callable[[], object]) -> Callable[[], None]:
 
 
 def run_job(kind: JobKind, reference: str) -> bool:
-    """What the worker does when it is rung for the open job."""
-    return driver.run(Job.objects.get(kind=kind, reference=reference, done_at__isnull=True).pk)
+    """What the worker does when it is rung."""
+    return driver.run(kind, reference)
 
 
 def drive(ceremony: Ceremony) -> bool:
     """Let the driver look at the ceremony now."""
-    jobs = Job.objects.filter(
-        kind=JobKind.DRIVE_CEREMONY, reference=ceremony.session_id, done_at__isnull=True
-    )
-    jobs.update(due_at=ceremony.started_at)
+    Ceremony.objects.filter(pk=ceremony.pk).update(look_at=ceremony.started_at)
     return run_job(JobKind.DRIVE_CEREMONY, ceremony.session_id)

@@ -24,7 +24,7 @@ from tests.tss.nodes import SYSTEM
 from tss import jobs
 from tss.builders import Wish
 from tss.ceremonies import driver
-from tss.models import OPEN_STATES, Job, JobKind, TssRequest
+from tss.models import OPEN_STATES, TssRequest
 from tss.nodes import calls, history, introductions
 from tss.services import create_request
 from vaults import services as vaults
@@ -171,9 +171,9 @@ class RealSite:
         """Each node calls once, then a worker does what is due."""
         for node in self.nodes.values():
             node.sync_once(0)
-        Job.objects.filter(done_at=None, kind=JobKind.START_CEREMONY).update(due_at=request.created_at)
-        for job_id in jobs.due():
-            driver.run(job_id)
+        TssRequest.objects.filter(state="Approved").update(look_at=None)
+        for job in jobs.due():
+            driver.run(*job)
         request.refresh_from_db()
 
     def succeed(self, type: str, group: Group | None = None, **changes: Any) -> TssRequest:

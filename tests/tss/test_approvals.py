@@ -9,8 +9,10 @@ from django.utils import timezone
 
 from audit.models import AuditRow
 from tests.tss.nodes import Signer, Site, fresh
+from tss import jobs
 from tss.errors import ItemRefused
-from tss.models import Approval, Job, Refusal, RequestEvent, TssRequest
+from tss.jobs import JobKind
+from tss.models import Approval, Refusal, RequestEvent, TssRequest
 from tss.representation import milliseconds, represent
 from tss.requests import decisions
 from webhooks.models import OutboxEvent
@@ -40,7 +42,7 @@ def test_every_holder_must_approve(site: Site) -> None:
         assert represent(fresh(request))["approvals"]["received"] == position
     assert fresh(request).state == "Approved"
     assert OutboxEvent.objects.filter(type="quorate.approval.approved").count() == len(site.signers)
-    assert Job.objects.get().reference == request.id
+    assert jobs.due() == [(JobKind.START_CEREMONY, request.id)]
     assert represent(fresh(request))["approvals"]["by"] == sorted(signer.node_id for signer in site.signers)
 
 
@@ -88,7 +90,7 @@ def test_one_rejection_ends_the_request(site: Site) -> None:
     stored = fresh(request)
     assert (stored.state, stored.state_reason) == ("Rejected", "Holder B rejected: not today")
     assert refused(site, site.signers[2], site.signers[2].decision(request)) == "closed"
-    assert not Job.objects.exists()
+    assert jobs.count() == 0
 
 
 def test_r9_forged_signature_is_refused_and_audited(site: Site) -> None:

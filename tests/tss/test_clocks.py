@@ -11,7 +11,9 @@ from pytest_django import Settings
 from runtime import clock
 from tests.tss.nodes import Site, drive, fresh
 from tss import jobs
-from tss.models import Ceremony, Job
+from tss.jobs import JobKind
+from tss.models import Ceremony, State
+from tss.requests.lifecycle import transition
 
 pytestmark = pytest.mark.embedded
 
@@ -48,17 +50,18 @@ def test_a_machine_whose_clock_is_wrong(
     """Its web process rings, and its worker judges."""
     if connection.vendor != "postgresql":
         pytest.skip("one machine")
+    request = site.request(site.new_group())
     with monkeypatch.context() as patch:
         patch.setattr("django.utils.timezone.now", lambda: datetime.now(UTC) + error)
-        jobs.ring(kind="start_ceremony", reference="x")
-    job = Job.objects.get(reference="x")
-    assert job.pk in jobs.due()
-    assert jobs.claim(job.pk) is not None
-    assert jobs.claim(job.pk) is None
+        transition(request=request, to=State.APPROVED, actor=site.actor)
+    job = JobKind.START_CEREMONY, request.id
+    assert jobs.due() == [job]
+    assert jobs.claim(*job) is not None
+    assert jobs.claim(*job) is None
     ceremony = site.started()
     site.signers[0].begin(ceremony)
     with monkeypatch.context() as patch:
         patch.setattr("django.utils.timezone.now", lambda: datetime.now(UTC) + error)
-        assert jobs.claim(job.pk) is None
+        assert jobs.claim(*job) is None
         drive(ceremony)
     assert fresh(ceremony.request).state == "Running"

@@ -13,8 +13,8 @@ from django.db import InterfaceError, OperationalError, connection
 
 from tests.tss.books import check_books
 from tests.tss.nodes import Site, fresh
-from tss import services
-from tss.models import Approval, Job, TssRequest, Voter
+from tss import jobs, services
+from tss.models import Approval, TssRequest, Voter
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
 
@@ -92,13 +92,13 @@ def test_t05_last_approval(site: Site) -> None:
     def unchanged() -> None:
         assert fresh(request).state == "AwaitingApproval"
         assert Approval.objects.count() == 2
-        assert not Job.objects.exists()
+        assert jobs.count() == 0
 
-    assert cut_everywhere(lambda: last.decide(request), unchanged) > 5
+    assert cut_everywhere(lambda: last.decide(request), unchanged) >= 5
     assert fresh(request).state == "Approved"
     # The node whose answer was lost says it again.
     last.decide(request)
-    assert Job.objects.filter(done_at=None).count() == 1
+    assert len(jobs.due()) == 1
     check_books(request)
 
 
@@ -107,7 +107,7 @@ def test_t05_cancel(site: Site) -> None:
 
     def unchanged() -> None:
         assert fresh(request).state == "Approved"
-        assert Job.objects.filter(done_at=None).count() == 1
+        assert len(jobs.due()) == 1
 
     cuts = cut_everywhere(lambda: services.cancel_request(actor=site.actor, request=request), unchanged)
     assert cuts > 5

@@ -8,7 +8,8 @@ from tests.tss.asking import SOURCE_NODES, TARGET, intent, refused, replaced, se
 from tests.tss.books import check_books
 from tests.tss.nodes import Site, fresh, run_job
 from tss.documents import manifest_of
-from tss.models import Ceremony, JobKind, RequestEvent, TssRequest
+from tss.jobs import JobKind
+from tss.models import Ceremony, RequestEvent, TssRequest
 from vaults.errors import ErrorCode
 from vaults.models import Group
 from wire.policy import VaultPolicy
@@ -136,12 +137,15 @@ def test_r16_roles_change_once_both_groups_approved(
     assert manifest_of(refresh.manifest).role == "main"
 
 
-def test_decree_waits_while_a_ceremony_of_the_vault_runs(keyed: Site) -> None:
+def test_decree_waits_while_a_ceremony_of_the_vault_runs(
+    keyed: Site, django_capture_on_commit_callbacks: Any
+) -> None:
     other = keyed.new_group(type="SigningGroup", signers=keyed.join("Dora", "Erin"))
     ceremony = keyed.started(other, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     request = carried_out(keyed, type="PolicyChange", target_group_id="", policy={"shared_nodes": False})
     assert request.state == "Approved"
-    keyed.finish(ceremony)
+    with django_capture_on_commit_callbacks(execute=True):
+        keyed.finish(ceremony)
     run_job(JobKind.START_CEREMONY, request.id)
     assert fresh(request).state == "Succeeded"
 

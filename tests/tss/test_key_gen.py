@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import replace
+from typing import Any
 
 import pytest
 from pytest_django import Settings
@@ -10,9 +11,11 @@ from audit import services as audit
 from mpc.dealing import Dealing
 from mpc.dealing_messages import Complaint, parse_deal
 from tests.tss.nodes import Signer, Site, drive, fresh, run_job
+from tss import jobs
 from tss.ceremonies import supervisor
 from tss.documents import context_of, session_context
-from tss.models import Ceremony, Job, JobKind, Message, RequestEvent, ShareSet, TssRequest
+from tss.jobs import JobKind
+from tss.models import Ceremony, Message, RequestEvent, ShareSet, TssRequest
 from tss.requests import decisions
 from vaults.models import Group, KeyShareGroup, RootKey
 from wire.envelope import Envelope
@@ -40,7 +43,7 @@ def test_key_gen_from_request_to_root_keys(site: Site) -> None:
     assert Group.objects.get(pk=site.group.pk).status == "Valid"
     ceremony.refresh_from_db()
     assert (ceremony.state, ceremony.finished_at is not None) == ("succeeded", True)
-    assert not Job.objects.filter(done_at__isnull=True).exists()
+    assert jobs.count() == 0
     events = RequestEvent.objects.filter(request=ceremony.request).order_by("version")
     assert [event.state for event in events] == [
         *["AwaitingApproval"] * 3,
@@ -218,7 +221,6 @@ def test_spoilt_rows_end_the_request_at_the_deadline(site: Site) -> None:
     TssRequest.objects.update(manifest="{}")
     Ceremony.objects.update(deadline=ceremony.started_at)
     for attempt in range(1, supervisor._MAX_TRIES + 1):
-        Job.objects.filter(kind=JobKind.DRIVE_CEREMONY).update(due_at=ceremony.started_at)
         if attempt < supervisor._MAX_TRIES:
             with pytest.raises(WireError):
                 drive(ceremony)
@@ -237,7 +239,7 @@ def test_spoilt_request_still_expires(site: Site) -> None:
 
 
 @pytest.mark.slow
-def test_r24_one_ceremony_of_a_vault_at_a_time(site: Site) -> None:
+def test_r24_one_ceremony_of_a_vault_at_a_time(site: Site, django_capture_on_commit_callbacks: Any) -> None:
     second_group = site.new_group()
     first = site.started()
     waiting = site.approved(second_group)
@@ -245,7 +247,9 @@ def test_r24_one_ceremony_of_a_vault_at_a_time(site: Site) -> None:
     assert fresh(waiting).state == "Approved"
     assert Ceremony.objects.count() == 1
     # The end of the first one rings the other, which then starts.
-    site.signers[0].abort(first, 0, code="operator", message="stopped")
+    assert jobs.due() == []
+    with django_capture_on_commit_callbacks(execute=True):
+        site.signers[0].abort(first, 0, code="operator", message="stopped")
     run_job(JobKind.START_CEREMONY, waiting.id)
     assert fresh(waiting).state == "Running"
 

@@ -11,8 +11,10 @@ from django.test.utils import CaptureQueriesContext
 from audit.models import AuditRow
 from runtime.together import together
 from tests.tss.nodes import SYSTEM, Site, fresh
+from tss import jobs
 from tss.errors import Stale
-from tss.models import Job, RequestEvent, State, TssRequest
+from tss.jobs import JobKind
+from tss.models import RequestEvent, State, TssRequest
 from tss.representation import compatible_status, represent
 from tss.requests.lifecycle import TRANSITIONS, note, transition, with_all, with_fresh
 from vaults.errors import ErrorCode, ServiceError
@@ -59,7 +61,7 @@ def in_state(site: Site, state: str) -> TssRequest:
 
 
 def counts() -> tuple[int, ...]:
-    return tuple(model.objects.count() for model in (RequestEvent, OutboxEvent, AuditRow, Job))
+    return *(model.objects.count() for model in (RequestEvent, OutboxEvent, AuditRow)), len(jobs.due())
 
 
 def test_table_is_the_design() -> None:
@@ -69,12 +71,12 @@ def test_table_is_the_design() -> None:
 @pytest.mark.parametrize(("before", "after"), PAIRS)
 def test_each_pair_of_states(site: Site, before: str, after: str) -> None:
     request = in_state(site, before)
-    events, outbox, audit, jobs = counts()
+    events, outbox, audit, due = counts()
     if (before, after) not in ALLOWED:
         with pytest.raises(ServiceError) as caught:
             transition(request=request, to=State(after), actor=SYSTEM)
         assert caught.value.code is ErrorCode.WRONG_STATE
-        assert counts() == (events, outbox, audit, jobs)
+        assert counts() == (events, outbox, audit, due)
         assert fresh(request).state == before
         return
     transition(request=request, to=State(after), actor=SYSTEM, reason="because", failed_node_ids=["quo1"])
@@ -83,7 +85,7 @@ def test_each_pair_of_states(site: Site, before: str, after: str) -> None:
     assert stored.failed_node_ids == ["quo1"]
     assert stored.attempt == (2 if (before, after) == ("Failed", "Approved") else 1)
     # Exactly one of each row; a job where the transition makes work due.
-    assert counts() == (events + 1, outbox + 1, audit + 1, jobs + (after == "Approved"))
+    assert counts() == (events + 1, outbox + 1, audit + 1, int(after == "Approved"))
     event = RequestEvent.objects.get(request=request, version=1)
     assert (event.state, event.actor, event.detail["from"]) == (after, "system:test", before)
 
@@ -121,9 +123,9 @@ def test_leaving_approved_ends_its_job(site: Site) -> None:
     for state in ("AwaitingApproval", "Cancelled", "Unsatisfiable"):
         request = site.request(site.new_group())
         transition(request=request, to=State.APPROVED, actor=SYSTEM)
-        assert Job.objects.get(reference=request.id).done_at is None
+        assert jobs.due() == [(JobKind.START_CEREMONY, request.id)]
         transition(request=request, to=State(state), actor=SYSTEM)
-        assert Job.objects.get(reference=request.id).done_at is not None
+        assert jobs.count() == 0
 
 
 def test_what_follows_in_a_transaction_reads_what_has_changed(site: Site) -> None:
@@ -131,7 +133,7 @@ def test_what_follows_in_a_transaction_reads_what_has_changed(site: Site) -> Non
     with atomic(), together():
         transition(request=request, to=State.APPROVED, actor=SYSTEM)
         assert (fresh(request).state, request.events.last().state) == ("Approved", "Approved")
-        assert Job.objects.filter(reference=request.id).exists()
+        assert jobs.due() == [(JobKind.START_CEREMONY, request.id)]
 
 
 def test_a_request_is_held_for_no_longer_than_its_step(site: Site) -> None:
@@ -189,9 +191,9 @@ def test_second_swap_of_one_version_is_stale(site: Site) -> None:
 
 def test_a_note_leaves_its_rows_and_the_state_alone(site: Site) -> None:
     request, other = site.request(), site.request(site.new_group())
-    stale, (events, outbox, audit, jobs) = fresh(request), counts()
+    stale, (events, outbox, audit, due) = fresh(request), counts()
     note(request=request, kind="approved", actor=SYSTEM, detail={})
-    assert counts() == (events + 1, outbox + 1, audit + 1, jobs)
+    assert counts() == (events + 1, outbox + 1, audit + 1, due)
     assert [(each.state, each.version) for each in (fresh(request), fresh(other))] == [
         ("AwaitingApproval", 1),
         ("AwaitingApproval", 0),

@@ -11,10 +11,10 @@ import pytest
 
 from audit.models import AuditRow
 from mpc.ecdsa_messages import SIGNED_SIZE
-from tests.tss.nodes import Signer, Site, drive, fresh, run_job
+from tests.tss.nodes import Signer, Site, drive, fresh
 from tss.ceremonies import mailbox, rounds, supervisor
 from tss.errors import ItemRefused
-from tss.models import Ceremony, Evidence, Job, JobKind, Message
+from tss.models import Ceremony, Evidence, Message
 from wire.envelope import ABORT, MAX_BODY, MAX_ENVELOPE, Envelope, EnvelopeError
 
 pytestmark = pytest.mark.embedded
@@ -229,8 +229,7 @@ def test_t01_abort_whose_consequence_was_lost(site: Site, monkeypatch: pytest.Mo
         if recover == "repeat":
             alice.abort(ceremony, 0, code="bad_notes", message="unknown", blamed=bob.place(ceremony))
         else:
-            Job.objects.update(due_at=ceremony.started_at)
-            run_job(JobKind.DRIVE_CEREMONY, ceremony.session_id)
+            drive(ceremony)
         stored = fresh(ceremony.request)
         assert (stored.state, stored.failed_node_ids) == ("Failed", [bob.node_id]), recover
 

@@ -2,7 +2,6 @@
 
 import json
 from collections.abc import Callable
-from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -14,7 +13,7 @@ from audit import rationing
 from runtime.prepared import JOINT
 from tests.tss.nodes import Site
 from tss import selectors, tasks
-from tss.models import Ceremony, Job, TssRequest
+from tss.models import Ceremony, TssRequest
 from tss.nodes import inbox, reconcile
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired, pytest.mark.timeout(600)]
@@ -22,7 +21,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.paired, pytest.mark.timeout(600)]
 # Enough for Postgres to prefer an index wherever there is one; benchmarks.api_lists takes a million.
 MANY = 5_000
 # What grows with the number of requests.
-LARGE = {"vaults_group", "tss_tssrequest", "tss_voter", "tss_approval", "tss_job"}
+LARGE = {"vaults_group", "tss_tssrequest", "tss_voter", "tss_approval"}
 
 
 def copy(table: str, pk: Any, **changes: str) -> None:
@@ -38,7 +37,7 @@ def copy(table: str, pk: Any, **changes: str) -> None:
 
 @pytest.fixture
 def crowd(db: None) -> Site:
-    """MANY requests that await the approval of Holder C, each for a group and with a job of its own."""
+    """MANY requests that await the approval of Holder C, each for a group of its own."""
     with connection.cursor() as cursor:
         # Filling tables, and checking all their constraints at the end, is not what the site's limit is for.
         cursor.execute("SET LOCAL statement_timeout = 0")
@@ -52,8 +51,6 @@ def crowd(db: None) -> Site:
     copy("tss_tssrequest", request.pk, id=number, digest=digest, target_group_id=group)
     copy("tss_voter", request.voters.get(node=carol.node_id).pk, request_id=number)
     copy("tss_approval", request.approvals.get().pk, request_id=number)
-    job = Job.objects.create(kind="start_ceremony", reference="x", due_at=timezone.now() + timedelta(days=1))
-    copy("tss_job", job.pk, reference="n::text")
     analyse()
     assert TssRequest.objects.count() == MANY + 1
     return site

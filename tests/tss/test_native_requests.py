@@ -27,7 +27,8 @@ from tests.wire.test_solana_messages import TRANSFER
 from tests.wire.typed import data, permit
 from tss import selectors
 from tss.ceremonies import supervisor
-from tss.models import JobKind, TssRequest
+from tss.jobs import JobKind
+from tss.models import TssRequest
 from tss.representation import represent
 from vaults import services
 from vaults.api.pagination import page

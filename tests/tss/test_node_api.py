@@ -19,7 +19,8 @@ from tests.accounts.authenticator import Authenticator
 from tests.tss.nodes import SYSTEM, Signer, Site, and_close, fresh, run_job
 from tests.tss.syncing import ENROL, PEERS, SYNC, base64, body, call, lists, sync
 from tss import services
-from tss.models import Ceremony, JobKind, Message
+from tss.jobs import JobKind
+from tss.models import Ceremony, Message
 from tss.nodes import inbox
 from vaults import services as vaults
 from vaults.models import Node

@@ -5,7 +5,8 @@ import pytest
 from tests.tss.nodes import Site, fresh, run_job
 from tests.tss.syncing import base64, lists, sync
 from tss import services
-from tss.models import JobKind, ShareSet
+from tss.jobs import JobKind
+from tss.models import ShareSet
 from tss.requests import groups
 from wire.abort import Abort
 from wire.envelope import ABORT

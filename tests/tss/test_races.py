@@ -17,16 +17,15 @@ from tests.tss.books import check_books
 from tests.tss.nodes import Signer, Site, drive, fresh
 from tests.tss.racing import FEWER_ROUNDS, ROUNDS, racers
 from tests.tss.test_signing import signing
-from tss import services
-from tss.ceremonies import driver, supervisor
+from tss import jobs, services
+from tss.ceremonies import driver, opening, supervisor
 from tss.errors import ItemRefused
+from tss.jobs import JobKind
 from tss.models import (
     Approval,
     Ceremony,
     CeremonyState,
     Evidence,
-    Job,
-    JobKind,
     Message,
     RequestEvent,
     ShareSet,
@@ -43,13 +42,8 @@ fewer_rounds = pytest.mark.parametrize("rounds", FEWER_ROUNDS)
 
 
 def worker(request: TssRequest) -> Callable[[], bool]:
-    """What a worker does that was rung for the request: it finds the start job, or none yet."""
-
-    def work() -> bool:
-        job = Job.objects.filter(kind=JobKind.START_CEREMONY, reference=request.id, done_at=None).first()
-        return job is not None and driver.run(job.pk)
-
-    return work
+    """What a worker does that was rung for the request: it finds it approved, or not."""
+    return lambda: driver.run(JobKind.START_CEREMONY, request.id)
 
 
 def cancelling(site: Site, request: TssRequest) -> Callable[[], TssRequest]:
@@ -74,8 +68,8 @@ def one_outcome(request: TssRequest, *allowed: str) -> str:
     state = fresh(request).state
     assert state in allowed
     assert Ceremony.objects.filter(request=request, state=CeremonyState.OPEN).count() == (state == "Running")
-    jobs = Job.objects.filter(kind=JobKind.START_CEREMONY, reference=request.id, done_at=None)
-    assert jobs.count() == (state == "Approved")
+    jobs.release_all()
+    assert ((JobKind.START_CEREMONY, request.id) in jobs.due()) == (state == "Approved")
     check_books(request, chain=False)
     return state
 
@@ -312,9 +306,18 @@ def test_one_job_and_many_workers(site: Site, rounds: int) -> None:
     with racers(4) as run:
         for _ in range(rounds):
             request = site.approved()
-            job = Job.objects.get(reference=request.id, done_at__isnull=True)
-            results = run.race(*[lambda: driver.run(job.pk)] * 4)  # noqa: B023
+            results = run.race(*[worker(request)] * 4)
             assert results.count(True) == 1
+            one_outcome(request, "Running")
+            clear(site, request)
+
+
+@fewer_rounds
+def test_workers_whose_turns_overlap(site: Site, rounds: int) -> None:
+    with racers(3) as run:
+        for _ in range(rounds):
+            request = site.approved()
+            run.race(*[lambda: opening.start(request.id)] * 3)  # noqa: B023
             one_outcome(request, "Running")
             clear(site, request)
 
@@ -337,10 +340,9 @@ def test_certificate_against_failure(keyed: Site, rounds: int) -> None:
         for epoch in range(2, rounds + 2):
             ceremony = keyed.started(type="Refresh")
             keyed.run(ceremony)
-            job = Job.objects.get(reference=ceremony.session_id, done_at__isnull=True)
             run.race(
-                lambda: driver.run(job.pk),  # noqa: B023
-                lambda: driver.run(job.pk),  # noqa: B023
+                lambda: supervisor.drive(ceremony.pk),  # noqa: B023
+                lambda: supervisor.drive(ceremony.pk),  # noqa: B023
                 lambda: supervisor.fail(ceremony, actor=keyed.actor, reason="stopped", blamed=[]),  # noqa: B023
             )
             one_outcome(ceremony.request, "Succeeded")

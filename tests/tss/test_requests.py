@@ -13,7 +13,8 @@ from django.utils import timezone
 from tests.tss.nodes import SYSTEM, Site, fresh, run_job
 from tss import jobs, selectors, services, tasks
 from tss.documents import intent_of, manifest_of
-from tss.models import Job, JobKind, TssRequest
+from tss.jobs import JobKind
+from tss.models import TssRequest
 from tss.representation import milliseconds, represent
 from tss.requests import lifecycle
 from tss.services import creation, ending
@@ -176,7 +177,7 @@ def test_cancel_while_awaiting_and_while_approved(site: Site) -> None:
     approved = site.approved()
     services.cancel_request(actor=site.actor, request=approved)
     assert fresh(approved).state == "Cancelled"
-    assert not Job.objects.filter(done_at__isnull=True).exists()
+    assert jobs.count() == 0
 
 
 def test_cancel_is_refused_once_it_runs_or_has_ended(site: Site) -> None:
@@ -216,13 +217,13 @@ def test_t06_one_request_that_cannot_expire_does_not_stop_the_sweeper(
         return with_fresh(request_id, step)
 
     monkeypatch.setattr(ending, "with_fresh", expire)
-    rung: list[int] = []
-    monkeypatch.setattr(jobs, "due", lambda: [7])
-    monkeypatch.setattr(jobs, "deliver", rung.append)
+    rung: list[str] = []
+    monkeypatch.setattr(jobs, "due", lambda: [(JobKind.START_CEREMONY, "7")])
+    monkeypatch.setattr(jobs, "deliver", lambda _, reference: rung.append(reference))
     tasks.sweep()
     assert fresh(good).state == "Expired"
     assert fresh(broken).state == "AwaitingApproval"
-    assert rung == [7]
+    assert rung == ["7"]
 
 
 def test_approved_request_expires_instead_of_starting(site: Site) -> None:

@@ -8,7 +8,7 @@ from django.utils import timezone
 from tests.tss.nodes import Site
 from tss.ceremonies import mailbox
 from tss.errors import ItemRefused
-from tss.models import Ceremony, Evidence, Job, Message, RequestEvent
+from tss.models import Ceremony, Evidence, Message, RequestEvent
 from tss.requests import retention
 from vaults.models import SignedRequest
 from webhooks import feed
@@ -29,9 +29,7 @@ def test_mailbox_of_an_ended_ceremony(site: Site, monkeypatch: pytest.MonkeyPatc
     assert retention.prune()["messages"] == 0
     events = RequestEvent.objects.count()
     Ceremony.objects.update(finished_at=timezone.now() - timedelta(days=8))
-    Job.objects.update(done_at=timezone.now() - timedelta(days=8))
-    jobs = Job.objects.count()
-    assert retention.prune() == {"signed_requests": 0, "messages": 3, "events": 0, "jobs": jobs}
+    assert retention.prune() == {"signed_requests": 0, "messages": 3, "events": 0}
     assert not Message.objects.exists()
     assert Evidence.objects.count() == 1
     assert RequestEvent.objects.count() == events

@@ -10,7 +10,8 @@ from tests.tss.books import check_books
 from tests.tss.nodes import Site, fresh, run_job
 from tss import services
 from tss.ceremonies import supervisor
-from tss.models import Ceremony, JobKind, TssRequest
+from tss.jobs import JobKind
+from tss.models import Ceremony, TssRequest
 from vaults.errors import ErrorCode, ServiceError
 
 pytestmark = pytest.mark.embedded

@@ -13,12 +13,13 @@ from mpc.signing import Tweak
 from tests.tss.asking import ids, intent, member, own, policy, refused, set_of, sides
 from tests.tss.books import check_books
 from tests.tss.nodes import Signer, Site, drive, fresh
+from tss import jobs
 from tss.ceremonies import blame, opening, signatures, supervisor
 from tss.ceremonies.attempts import Blamed, dealers_for
 from tss.ceremonies.supervisor import conclude_signing
 from tss.documents import intent_of, signing_context_of
 from tss.errors import ItemRefused
-from tss.models import Ceremony, Job, JobKind, TssRequest
+from tss.models import Ceremony, TssRequest
 from tss.reading.explain import explain
 from tss.requests import decisions
 from vaults.actors import Actor
@@ -143,11 +144,11 @@ def test_the_last_approval_begins_it(keyed: Site) -> None:
         ("transition", "Running"),
         ("approved", "Running"),
     ]
-    assert not Job.objects.filter(kind=JobKind.START_CEREMONY, reference=request.id).exists()
+    assert jobs.due() == []
     check_books(request)
 
 
-@pytest.mark.parametrize("step", ["_open", "_hold"], ids=["first", "last"])
+@pytest.mark.parametrize("step", ["_open", "approvals_of"], ids=["first", "last"])
 def test_t01_an_approval_counts_whatever_keeps_the_ceremony_from_beginning(
     keyed: Site, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:

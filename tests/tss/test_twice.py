@@ -11,13 +11,15 @@ from typing import Any
 
 import pytest
 from django.db import OperationalError, connection
+from django.db.models import F
 from django.utils import timezone
 
 from tests.tss.books import check_books
 from tests.tss.nodes import Site, and_close, drive, fresh
 from tss import jobs, tasks
 from tss.ceremonies import certificates, driver, opening, publish, supervisor
-from tss.models import Ceremony, Job, JobKind, Message, RequestEvent, ShareSet, TssRequest
+from tss.jobs import JobKind
+from tss.models import Ceremony, Message, RequestEvent, ShareSet, TssRequest
 from vaults.models import Group, RootKey
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -44,8 +46,9 @@ def elsewhere(act: Callable[[], object]) -> None:
         pool.submit(and_close(act)).result(timeout=60)
 
 
-def open_job(kind: JobKind) -> int:
-    return Job.objects.get(kind=kind, done_at__isnull=True).pk
+def open_job(kind: JobKind) -> tuple[JobKind, str]:
+    [job] = [each for each in jobs.due() if each[0] == kind]
+    return job
 
 
 def transitions(request: TssRequest, state: str) -> int:
@@ -56,7 +59,7 @@ def test_t03_start_task_twice_at_once(site: Site) -> None:
     for _ in range(TIMES):
         request = site.approved(site.new_group())
         job = open_job(JobKind.START_CEREMONY)
-        twice(lambda: tasks.run_job(job))  # noqa: B023
+        twice(lambda: tasks.do_job(*job))  # noqa: B023
         assert transitions(request, "Running") == 1
         assert Ceremony.objects.filter(request=request).count() == 1
         check_books(request)
@@ -69,7 +72,7 @@ def test_t03_drive_task_twice_at_once(site: Site) -> None:
         ceremony = site.started(type="Refresh")
         site.run(ceremony)
         job = open_job(JobKind.DRIVE_CEREMONY)
-        twice(lambda: tasks.run_job(job))  # noqa: B023
+        twice(lambda: tasks.do_job(*job))  # noqa: B023
         assert transitions(ceremony.request, "Succeeded") == 1
         assert ShareSet.objects.get(active=True).epoch == epoch
         check_books(ceremony.request)
@@ -114,19 +117,19 @@ def test_t04_message_that_comes_again_while_its_task_works(
         site.run(ceremony)
     job, step, again = open_job(kind), driver._STEPS[kind], list[bool]()
 
-    def slow(reference: str, lease: jobs.Lease) -> Any:
-        elsewhere(lambda: again.append(driver.run(job)))
-        return step(reference, lease)
+    def slow(reference: str) -> Any:
+        elsewhere(lambda: again.append(driver.run(*job)))
+        return step(reference)
 
     monkeypatch.setitem(driver._STEPS, kind, slow)
-    assert driver.run(job)
+    assert driver.run(*job)
     assert again == [False]
     state = "Running" if kind == JobKind.START_CEREMONY else "Succeeded"
     assert (fresh(request).state, transitions(request, state)) == (state, 1)
     check_books(request)
 
 
-def test_t04_worker_that_slept_past_its_lease_leaves_nothing(
+def test_t04_worker_that_slept_past_its_turn_leaves_nothing(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Its successor has done the work before it wakes in the middle of the step."""
@@ -138,13 +141,13 @@ def test_t04_worker_that_slept_past_its_lease_leaves_nothing(
     def slept(*arguments: Any) -> Any:
         if sleeping:
             sleeping.clear()
-            Job.objects.update(leased_until=timezone.now() - timedelta(seconds=1))
-            elsewhere(lambda: driver.run(job))
+            jobs.release_all()
+            elsewhere(lambda: driver.run(*job))
             assert fresh(ceremony.request).state == "Succeeded"
         return of_messages(*arguments)
 
     monkeypatch.setattr(certificates, "of_messages", slept)
-    driver.run(job)
+    driver.run(*job)
     assert not sleeping
     assert transitions(ceremony.request, "Succeeded") == 1
     check_books(ceremony.request)
@@ -169,18 +172,18 @@ def killed(*_: Any, **__: Any) -> None:
     [
         (JobKind.START_CEREMONY, opening, "with_fresh"),
         (JobKind.START_CEREMONY, opening, "transition"),
-        (JobKind.START_CEREMONY, jobs.Lease, "finish"),
+        (JobKind.START_CEREMONY, jobs.Turn, "finish"),
         (JobKind.DRIVE_CEREMONY, supervisor, "_finish"),
         (JobKind.DRIVE_CEREMONY, supervisor, "_end"),
         (JobKind.DRIVE_CEREMONY, publish, "publish"),
         (JobKind.DRIVE_CEREMONY, publish, "recheck"),
-        (JobKind.DRIVE_CEREMONY, jobs.Lease, "finish"),
+        (JobKind.DRIVE_CEREMONY, jobs.Turn, "finish"),
     ],
 )
 def test_t01_worker_killed_within_a_step(
     site: Site, monkeypatch: pytest.MonkeyPatch, kind: JobKind, module: Any, name: str
 ) -> None:
-    """Its lease runs out, and the next worker ends what it began: once."""
+    """Its turn runs out, and the next worker ends what it began: once."""
     request = site.approved(type="Refresh")
     if kind == JobKind.DRIVE_CEREMONY:
         ceremony = site.start(request)
@@ -189,11 +192,11 @@ def test_t01_worker_killed_within_a_step(
     with monkeypatch.context() as patch:
         patch.setattr(module, name, killed)
         with pytest.raises(Killed):
-            driver.run(job)
-    # While the lease lasts nobody takes the job over.
-    assert not driver.run(job)
-    Job.objects.update(leased_until=timezone.now() - timedelta(seconds=1))
-    tasks.run_job(job)
+            driver.run(*job)
+    # While the turn lasts nobody takes the job over.
+    assert not driver.run(*job)
+    jobs.release_all()
+    tasks.do_job(*job)
     if kind == JobKind.START_CEREMONY:
         ceremony = request.ceremonies.get()
         site.run(ceremony)
@@ -225,12 +228,12 @@ def test_t05_connection_cut_within_a_step(
     with monkeypatch.context() as patch:
         patch.setattr(module, name, cut)
         with pytest.raises(OperationalError):
-            elsewhere(lambda: driver.run(job))
+            elsewhere(lambda: driver.run(*job))
     assert (fresh(request).state, fresh(request).version) == (before.state, before.version)
     # On a new connection the worker has given the job back, to be tried again.
-    assert Job.objects.get(pk=job).leased_until is None
-    Job.objects.update(due_at=timezone.now())
-    tasks.run_job(job)
+    for model in (TssRequest, Ceremony):
+        model.objects.update(look_at=F("look_at") - jobs._RETRY)
+    tasks.do_job(*job)
     assert fresh(request).state == ("Running" if kind == JobKind.START_CEREMONY else "Succeeded")
     check_books(request)
 
@@ -246,20 +249,20 @@ def test_t05_connection_cut_after_commit_was_sent(
         site.run(ceremony)
     job, step = open_job(kind), driver._STEPS[kind]
 
-    def unheard(reference: str, lease: jobs.Lease) -> None:
-        step(reference, lease)
+    def unheard(reference: str) -> None:
+        step(reference)
         raise OperationalError("server closed the connection unexpectedly")
 
     with monkeypatch.context() as patch:
         patch.setitem(driver._STEPS, kind, unheard)
         with pytest.raises(OperationalError):
-            driver.run(job)
+            driver.run(*job)
     state = "Running" if kind == JobKind.START_CEREMONY else "Succeeded"
     assert fresh(request).state == state
-    Job.objects.filter(pk=job).update(due_at=timezone.now())
-    tasks.run_job(job)
+    jobs.release_all()
+    tasks.do_job(*job)
     assert transitions(request, state) == 1
-    assert Job.objects.get(pk=job).done_at is not None
+    assert jobs.count() == (state == "Running")
     check_books(request)
 
 
@@ -268,13 +271,13 @@ def test_t01_web_process_killed_between_last_message_and_bell(
 ) -> None:
     """The sweeper finds the job: losing the bell costs time only."""
     ceremony = site.started()
-    delivered: list[int] = []
-    monkeypatch.setattr(jobs, "deliver", delivered.append)
+    delivered: list[tuple[JobKind, str]] = []
+    monkeypatch.setattr(jobs, "deliver", lambda *job: delivered.append(job))
     site.run(ceremony)
     delivered.clear()
     tasks.sweep()
     assert delivered == [open_job(JobKind.DRIVE_CEREMONY)]
-    tasks.run_job(delivered[0])
+    tasks.do_job(*delivered[0])
     assert fresh(ceremony.request).state == "Succeeded"
 
 

@@ -6,8 +6,9 @@ from django.db import transaction
 from tests.tss.asking import replaced
 from tests.tss.books import check_books
 from tests.tss.nodes import Site, fresh, run_job
-from tss import services
-from tss.models import Ceremony, Job, JobKind, TssRequest
+from tss import jobs, services
+from tss.jobs import JobKind
+from tss.models import Ceremony, TssRequest
 from tss.requests import groups
 from tss.requests.obstacles import obstacle
 from vaults import services as vaults
@@ -26,7 +27,7 @@ def ended(request: TssRequest, words: str) -> None:
     stored = fresh(request)
     assert stored.state == "Unsatisfiable", stored.state
     assert words in stored.state_reason
-    assert not Job.objects.filter(reference=request.id, done_at=None).exists()
+    assert jobs.claim(JobKind.START_CEREMONY, request.id) is None
     assert not Ceremony.objects.filter(request=request).exists()
     check_books(request)
 

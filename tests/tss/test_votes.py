@@ -12,9 +12,11 @@ from audit.models import AuditRow
 from tests.tss.asking import member, own, replaced
 from tests.tss.books import check_books
 from tests.tss.nodes import Signer, Site, fresh
+from tss import jobs
 from tss.documents import intent_of
 from tss.errors import ItemRefused
-from tss.models import Approval, Job, TssRequest
+from tss.jobs import JobKind
+from tss.models import Approval, TssRequest
 from tss.representation import represent
 from tss.requests import decisions
 from vaults.actors import Actor
@@ -220,10 +222,10 @@ def test_p15_withdrawal_takes_an_approved_request_back(keyed: Site, request_: Ts
     b.decide(request_, "withdraw", reason="in doubt")
     stored = fresh(request_)
     assert (stored.state, stored.state_reason) == ("AwaitingApproval", "Holder B withdrew: in doubt")
-    assert not Job.objects.filter(reference=request_.id, done_at=None).exists()
+    assert jobs.count() == 0
     c.decide(request_)
     assert state(request_) == "Approved"
-    assert Job.objects.filter(reference=request_.id, done_at=None).count() == 1
+    assert jobs.due() == [(JobKind.START_CEREMONY, request_.id)]
     check_books(request_)
 
 
@@ -249,7 +251,7 @@ def test_p15_target_holder_withdraws(keyed: Site, request_: TssRequest) -> None:
         signer.decide(request_)
     keyed.others[0].decide(request_, "withdraw")
     assert state(request_) == "Unsatisfiable"
-    assert not Job.objects.filter(reference=request_.id, done_at=None).exists()
+    assert jobs.count() == 0
 
 
 def test_p15_withdrawal_after_the_start(keyed: Site, request_: TssRequest) -> None:

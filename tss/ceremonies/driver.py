@@ -1,48 +1,31 @@
-"""Runs one due job under its lease."""
+"""Does the step that is due for a request or a ceremony."""
 
-import logging
 from collections.abc import Callable
 from datetime import datetime
 
 from audit import log_context
-from runtime.leases import LeaseLost
 from tss import jobs
 from tss.ceremonies import opening, supervisor
-from tss.models import JobKind
+from tss.jobs import JobKind
 
-logger = logging.getLogger(__name__)
-
-Step = Callable[[str, jobs.Lease], datetime | None]
-
-_STEPS: dict[JobKind, Step] = {
+# A step is short and idempotent, and returns when to look again, or None when it is done.
+_STEPS: dict[JobKind, Callable[[str], datetime | None]] = {
     JobKind.START_CEREMONY: opening.start,
     JobKind.DRIVE_CEREMONY: supervisor.drive,
 }
-# What the job's reference is the id of, for the log.
+# What the reference is the id of, for the log.
 _REFERENCE = {JobKind.START_CEREMONY: "tss_request_id", JobKind.DRIVE_CEREMONY: "ceremony_id"}
 
 
-def run(job_id: int) -> bool:
-    """Claim the job and do its step, again while it is rung meanwhile; whether this call did any work.
-
-    A step is short and idempotent, and returns when the job is due next, or None when it is done.
-    """
-    lease = jobs.claim(job_id)
-    if lease is None:
+def run(kind: JobKind, reference: str) -> bool:
+    """Do the step if it is due and nobody else's turn; whether this call did it."""
+    turn = jobs.claim(kind, reference)
+    if turn is None:
         return False
-    kind = JobKind(lease.job.kind)
-    with log_context.about(job_id=str(job_id), **{_REFERENCE[kind]: lease.job.reference}):
-        return _work(lease, _STEPS[kind])
-
-
-def _work(lease: jobs.Lease, step: Step) -> bool:
-    try:
-        while not lease.finish(step(lease.job.reference, lease)):
-            lease.hold()
-    except LeaseLost as lost:
-        logger.warning("lease lost: %s", lost)
-        return False
-    except Exception:
-        lease.postpone()
-        raise
+    with log_context.about(**{_REFERENCE[kind]: reference}):
+        try:
+            turn.finish(_STEPS[kind](reference))
+        except Exception:
+            turn.postpone()
+            raise
     return True

@@ -10,7 +10,7 @@ from tss import jobs
 from tss.ceremonies import blame, evidence, rounds, slots, supervisor
 from tss.documents import any_context_of, names_of
 from tss.errors import REFUSALS, ItemRefused
-from tss.models import Ceremony, CeremonyState, JobKind, Message, Participant
+from tss.models import Ceremony, CeremonyState, Message, Participant
 from vaults.actors import Actor
 from vaults.models import Node
 from wire.envelope import ABORT, Envelope, EnvelopeError
@@ -102,7 +102,7 @@ def _conclude(complete: Sequence[Ceremony]) -> dict[str, Exception]:
     """
     for ceremony in complete:
         if ceremony.changes_shares:
-            jobs.ring(kind=JobKind.DRIVE_CEREMONY, reference=ceremony.session_id)
+            jobs.ring(jobs.JobKind.DRIVE_CEREMONY, ceremony.session_id)
     return supervisor.conclude_all([each for each in complete if not each.changes_shares])
 
 

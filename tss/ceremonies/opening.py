@@ -22,12 +22,9 @@ from tss.ceremonies import attempts, rounds
 from tss.ceremonies.early import FirstRound, first_round
 from tss.documents import intent_of, session_context, signing_context
 from tss.errors import Stale
-from tss.jobs import Lease
 from tss.models import (
     Ceremony,
     CeremonyState,
-    Job,
-    JobKind,
     Participant,
     RequestType,
     State,
@@ -36,7 +33,7 @@ from tss.models import (
 )
 from tss.nodes import letters, reconcile
 from tss.requests import decrees, obstacles
-from tss.requests.approvals import approvals_of, read_approvals
+from tss.requests.approvals import approvals_of
 from tss.requests.lifecycle import add, transition, with_fresh
 from tss.requests.obstacles import obstacle
 from vaults import services as vaults
@@ -55,14 +52,18 @@ _BESIDE = Prepared(
         Q(request=request) | Q(vault=vault, state=CeremonyState.OPEN, changes_shares=True)
     )
 )
+_WHAT = Prepared(lambda request: TssRequest.objects.filter(pk=request).values_list("vault", "type"))
 _HOLDERS = Prepared(
     lambda request: Voter.objects.filter(request=request).values_list("node", "name", "node__kind")
 )
 
 
-def start(request_id: str, lease: Lease) -> datetime | None:
+def start(request_id: str) -> datetime | None:
     """Begin what an approved request is for and call its nodes; returns when to try again, or None."""
-    return with_fresh(request_id, lambda fresh: _start(fresh, lease))
+    [(vault_id, type)] = _WHAT(request=request_id)
+    # A decree of the vault comes before what is read here or after the start, never in between (P12).
+    lock = vaults.sharing_vault if type == RequestType.SIGN else vaults.holding_vault
+    return with_fresh(request_id, _start, locks=lock(vault_id))
 
 
 def begin(requests: Sequence[TssRequest]) -> None:
@@ -71,8 +72,7 @@ def begin(requests: Sequence[TssRequest]) -> None:
     The caller shares their vaults and has locked the requests' rows.
     """
     for request, facts in zip(requests, _facts(requests), strict=True):
-        if (due := _go_on(request, facts, None)) is not None:
-            jobs.ring(kind=JobKind.START_CEREMONY, reference=request.id, due_at=due)
+        _go_on(request, facts)
 
 
 def next_check(ceremony: Ceremony) -> datetime:
@@ -89,12 +89,8 @@ def wait_again(ceremony: Ceremony, now: datetime) -> datetime:
     return next_check(ceremony)
 
 
-def _start(request: TssRequest, lease: Lease) -> datetime | None:
-    # A decree of the vault comes before what is read here or after the start, never in between (P12).
-    (vaults.share_vault if request.type == RequestType.SIGN else vaults.hold_vault)(request.vault)
-    request.refresh_from_db(from_queryset=TssRequest.objects.select_related("target_group", "vault"))
-    read_approvals(request)
-    return _go_on(request, _facts([request])[0], lease) if request.state == State.APPROVED else None
+def _start(request: TssRequest) -> datetime | None:
+    return _go_on(request, _facts([request])[0]) if request.state == State.APPROVED else None
 
 
 @dataclass(frozen=True)
@@ -157,46 +153,45 @@ def _facts_of(request: TssRequest, now: datetime) -> _Facts:
     )
 
 
-def _go_on(request: TssRequest, facts: _Facts, lease: Lease | None) -> datetime | None:
+def _go_on(request: TssRequest, facts: _Facts) -> datetime | None:
     stalled = facts.stalled
     if stalled is None:
         if services.expired(request):
             return None
         if facts.problem:
-            _unsatisfiable(request, facts.problem, lease)
+            _unsatisfiable(request, facts.problem)
             return None
     if facts.busy:
         return facts.now + timedelta(seconds=_WAIT_S)
     if stalled is not None:
-        _reopen(request, stalled, facts.now, lease)
+        _reopen(request, stalled, facts.now)
     elif intent_of(request.intent).runs_ceremony:
-        _attempt(request, facts, lease)
+        _attempt(request, facts)
     else:
-        _decree(request, lease)
+        _decree(request)
     return None
 
 
-def _attempt(request: TssRequest, facts: _Facts, lease: Lease | None) -> None:
+def _attempt(request: TssRequest, facts: _Facts) -> None:
     early = None if facts.earlier else first_round(request)
     dealers = early.signers if early else attempts.dealers_for(request, attempts.blamed_in(facts.earlier))
     # R20: attempts only rise, also where the one that was to go on was given up meanwhile.
     last = max((ceremony.attempt for ceremony in facts.earlier), default=0)
     if dealers is None:
-        _unsatisfiable(request, "too few source holders that approved are left to deal", lease)
+        _unsatisfiable(request, "too few source holders that approved are left to deal")
     elif last >= MAX_ATTEMPTS:
-        _unsatisfiable(request, f"it has had its {MAX_ATTEMPTS} attempts", lease)
+        _unsatisfiable(request, f"it has had its {MAX_ATTEMPTS} attempts")
     else:
         if last >= request.attempt:
             request.attempt = last + 1
             TssRequest.objects.filter(pk=request.pk).update(attempt=request.attempt)
-        _open(request, dealers, facts, lease, early)
+        _open(request, dealers, facts, early)
 
 
 def _open(
     request: TssRequest,
     dealers: tuple[str, ...],
     facts: _Facts,
-    lease: Lease | None,
     early: FirstRound | None,
 ) -> None:
     makes_shares = intent_of(request.intent).makes_shares
@@ -226,16 +221,15 @@ def _open(
         for each in context.participants
     ]
     messages = early.messages(ceremony) if early else []
-    job = Job(kind=JobKind.DRIVE_CEREMONY, reference=ceremony.session_id, due_at=next_check(ceremony))
 
     def rows() -> None:
         if makes_shares:
             try:
-                at_once(*(insertion(each) for each in ([ceremony], participants, [job])))
+                at_once(*(insertion(each) for each in ([ceremony], participants)))
             except IntegrityError:  # R24: another ceremony of this key opened first
                 raise Stale from None
         else:
-            for each in (ceremony, *participants, *messages, job):
+            for each in (ceremony, *participants, *messages):
                 add(each)
         if intent_of(request.intent).export is not None:
             vaults.mark_exported(request.vault)
@@ -247,12 +241,11 @@ def _open(
             said = [(each.sender, each.recipient, bytes(each.envelope)) for each in messages]
             indices = {each.node_id: each.index for each in participants}
             waking.wake(kinds.items(), letters.messages(ceremony.session_id, 0, said, indices))
-        _hold(lease)
 
     transition(request=request, to=State.RUNNING, actor=_DRIVER, rows=rows)
 
 
-def _reopen(request: TssRequest, ceremony: Ceremony, now: datetime, lease: Lease | None) -> None:
+def _reopen(request: TssRequest, ceremony: Ceremony, now: datetime) -> None:
     """R26: what all have prepared is completed and never replaced, however late it is."""
 
     def rows() -> None:
@@ -267,39 +260,32 @@ def _reopen(request: TssRequest, ceremony: Ceremony, now: datetime, lease: Lease
                     progress_at=now,
                     deadline=_deadline(now),
                     finished_at=None,
+                    look_at=now,
+                    looks=0,
                 )
         except IntegrityError:  # R24
             raise Stale from None
         if reopened != 1:
             raise Stale
-        jobs.ring(kind=JobKind.DRIVE_CEREMONY, reference=ceremony.session_id)
-        _hold(lease)
+        jobs.ring(jobs.JobKind.DRIVE_CEREMONY, ceremony.session_id)
 
     waking.wake_holders(request)
     transition(request=request, to=State.RUNNING, actor=_DRIVER, reason="goes on where it stopped", rows=rows)
 
 
-def _decree(request: TssRequest, lease: Lease | None) -> None:
+def _decree(request: TssRequest) -> None:
     def rows() -> None:
         decrees.apply(request)
         services.recheck(request.vault)
-        _hold(lease)
 
     waking.wake_holders(request)
     transition(request=request, to=State.RUNNING, actor=_DRIVER)
     transition(request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)
 
 
-def _unsatisfiable(request: TssRequest, problem: str, lease: Lease | None) -> None:
+def _unsatisfiable(request: TssRequest, problem: str) -> None:
     waking.wake_holders(request)
-    transition(
-        request=request, to=State.UNSATISFIABLE, actor=_DRIVER, reason=problem, rows=lambda: _hold(lease)
-    )
-
-
-def _hold(lease: Lease | None) -> None:
-    if lease is not None:
-        lease.hold()
+    transition(request=request, to=State.UNSATISFIABLE, actor=_DRIVER, reason=problem)
 
 
 def _deadline(now: datetime) -> datetime:

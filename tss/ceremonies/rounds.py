@@ -23,8 +23,10 @@ DELIVERIES = {
 }
 # Messages are welcome: the ceremony runs, or can still be completed (R26).
 LISTENING = (CeremonyState.OPEN, CeremonyState.STALLED)
+# With its last message it is due for a worker, whatever becomes of the process that stores it.
 _ADVANCE = """
-UPDATE tss_ceremony SET round = round + 1, progress_at = {now}
+UPDATE tss_ceremony
+SET round = round + 1, progress_at = {now}, looks = 0, look_at = CASE WHEN round + 1 >= rounds THEN {now} END
 WHERE session_id = %s AND round = %s AND state IN (%s, %s) AND %s <= (
     SELECT COUNT(*) FROM tss_message WHERE ceremony_id = %s AND type = %s AND round = %s
 )
@@ -100,7 +102,7 @@ def _moving(ceremony: Ceremony) -> Statement:
     now, moment = clock.in_sql()
     own, round = ceremony.pk, ceremony.round
     slots = [expected(ceremony, round), own, ROUND_MESSAGE, round]
-    return Statement(_ADVANCE.format(now=now), [*moment, own, round, *LISTENING, *slots])
+    return Statement(_ADVANCE.format(now=now), [*moment, *moment, own, round, *LISTENING, *slots])
 
 
 def expected(ceremony: Ceremony, round: int) -> int:

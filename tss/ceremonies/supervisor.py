@@ -17,7 +17,6 @@ from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import Signature
 from runtime import clock
-from runtime.leases import LeaseLost
 from runtime.prepared import Statement, at_once
 from runtime.together import alteration
 from tss import jobs, waking
@@ -26,8 +25,7 @@ from tss.ceremonies.attempts import NextAttempt
 from tss.ceremonies.opening import next_check, wait_again
 from tss.documents import names_of, node_ids
 from tss.errors import REFUSALS, Stale
-from tss.jobs import Lease
-from tss.models import Ceremony, CeremonyState, JobKind, ShareSet, State, TssRequest
+from tss.models import Ceremony, CeremonyState, ShareSet, State, TssRequest
 from tss.nodes import letters
 from tss.requests.lifecycle import also, alter, note, transition, with_all, with_fresh
 from vaults import services as vaults
@@ -53,33 +51,31 @@ _SUCCEEDED: dict[str, object] = {
 _PAIRWISE = "DELETE FROM tss_message WHERE ceremony_id = %s AND recipient <> 0"
 
 
-def drive(session_id: str, lease: Lease) -> datetime | None:
+def drive(session_id: str) -> datetime | None:
     """Look at a ceremony: finish it with its certificate, fail it when it is overdue, or wait."""
     ceremony = Ceremony.objects.select_related("request__target_group").get(pk=session_id)
     if ceremony.state not in rounds.LISTENING:
         return None
     try:
-        return _drive(ceremony, lease)
-    except LeaseLost:
-        raise
+        return _drive(ceremony)
     except Exception:
         # Rows that somebody spoilt, or a fault of ours: it is tried again, but no request hangs for ever.
-        if clock.now() < ceremony.deadline or lease.job.attempts < _MAX_TRIES:
+        if clock.now() < ceremony.deadline or ceremony.looks < _MAX_TRIES:
             raise
         logger.exception("ceremony %s cannot be driven", session_id)
         reason = "internal error of the coordinator; its log has it"
-        fail(ceremony, actor=_DRIVER, reason=reason, blamed=[], lease=lease, final=True)
+        fail(ceremony, actor=_DRIVER, reason=reason, blamed=[], final=True)
         return None
 
 
-def _drive(ceremony: Ceremony, lease: Lease) -> datetime | None:
+def _drive(ceremony: Ceremony) -> datetime | None:
     # A web process may have died between storing a message and drawing its consequences.
     if rounds.advance(ceremony) and not ceremony.changes_shares:
-        conclude_signing(ceremony, lease)
+        conclude_signing(ceremony)
         return None
     certificate = certificates.of_messages(ceremony)
     if certificate is not None:
-        _finish(ceremony, certificate, lease)
+        _finish(ceremony, certificate)
         return None
     if ceremony.state == CeremonyState.STALLED:
         return None
@@ -96,17 +92,17 @@ def _drive(ceremony: Ceremony, lease: Lease) -> datetime | None:
     if verdict is None and now < ceremony.deadline and blame.all_prepared(ceremony):
         return ceremony.deadline
     verdict = verdict or _overdue(ceremony, now)
-    judged(ceremony, verdict, actor=_DRIVER, lease=lease)
+    judged(ceremony, verdict, actor=_DRIVER)
     return None
 
 
-def conclude_signing(ceremony: Ceremony, lease: Lease | None = None) -> None:
+def conclude_signing(ceremony: Ceremony) -> None:
     """`conclude_all` for one; raises what went wrong."""
-    for fault in conclude_all([ceremony], lease).values():
+    for fault in conclude_all([ceremony]).values():
         raise fault
 
 
-def conclude_all(ceremonies: Sequence[Ceremony], lease: Lease | None = None) -> dict[str, Exception]:
+def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
     """End signing ceremonies whose messages are all in: with signatures, or without and with a reason.
 
     Returns what went wrong with one, by its id.
@@ -129,7 +125,7 @@ def conclude_all(ceremonies: Sequence[Ceremony], lease: Lease | None = None) -> 
             # Whatever ends the ceremony ends the request with it.
             if made is None or request.state != State.RUNNING or request.attempt != ceremony.attempt:
                 continue
-            rows = partial(_keep, ceremony, request, made, lease)
+            rows = partial(_keep, ceremony, request, made)
             transition(request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)
             told = dict(waking.holders(request.pk)())
             waking.wake(told.items(), letters.succeeded(ceremony.session_id, request, told))
@@ -143,25 +139,21 @@ def conclude_all(ceremonies: Sequence[Ceremony], lease: Lease | None = None) -> 
         if ceremony.pk in broken:
             try:
                 verdict = blame.broken(ceremony, broken[ceremony.pk])
-                judged(ceremony, verdict, actor=_DRIVER, lease=lease)
+                judged(ceremony, verdict, actor=_DRIVER)
             except REFUSALS as error:
                 faults[ceremony.pk] = error
     return faults
 
 
-def _keep(ceremony: Ceremony, request: TssRequest, made: tuple[Signature, ...], lease: Lease | None) -> None:
+def _keep(ceremony: Ceremony, request: TssRequest, made: tuple[Signature, ...]) -> None:
     as_read = {"session_id": ceremony.session_id, "state": ceremony.state, "round": ceremony.round}
     alter(Ceremony, as_read, {**_SUCCEEDED, "finished_at": timezone.now()})
     # Everybody has answered them, and ECDSA's are 50 kB a signature and signer.
     also(Statement(_PAIRWISE, [ceremony.session_id]))
     signatures.keep(request, made)
-    if lease is None:
-        also(jobs.closing(JobKind.DRIVE_CEREMONY, ceremony.session_id))
-    else:
-        lease.hold()
 
 
-def judged(ceremony: Ceremony, verdict: blame.Verdict, *, actor: Actor, lease: Lease | None = None) -> None:
+def judged(ceremony: Ceremony, verdict: blame.Verdict, *, actor: Actor) -> None:
     """End a ceremony as the verdict says; see `fail`."""
     fail(
         ceremony,
@@ -170,7 +162,6 @@ def judged(ceremony: Ceremony, verdict: blame.Verdict, *, actor: Actor, lease: L
         blamed=verdict.blamed,
         proven=verdict.proven,
         accuser=verdict.accuser,
-        lease=lease,
     )
 
 
@@ -183,7 +174,6 @@ def fail(
     proven: bool = False,
     accuser: int = 0,
     only_dealing: bool = False,
-    lease: Lease | None = None,
     final: bool = False,
 ) -> bool:
     """End a ceremony and its request; whether this call did it, since the first reason stands.
@@ -214,7 +204,6 @@ def fail(
         def rows() -> None:
             _end(
                 ceremony,
-                lease,
                 state=CeremonyState.STALLED if stalled else CeremonyState.FAILED,
                 reason=words[:500],
                 blamed_node_ids=ids,
@@ -267,16 +256,16 @@ def give_up(ceremony: Ceremony, *, actor: Actor, reason: str, blamed: Sequence[i
     with_fresh(ceremony.request_id, step)
 
 
-def _finish(ceremony: Ceremony, certificate: Certificate, lease: Lease) -> None:
-    problem = with_fresh(ceremony.request_id, lambda fresh: _succeed(ceremony, fresh, certificate, lease))
-    if problem and not fail(ceremony, actor=_DRIVER, reason=problem, blamed=[], lease=lease, final=True):
+def _finish(ceremony: Ceremony, certificate: Certificate) -> None:
+    step = partial(_succeed, ceremony, certificate)
+    problem = with_fresh(ceremony.request_id, step, locks=vaults.holding_vault(ceremony.vault_id))
+    if problem and not fail(ceremony, actor=_DRIVER, reason=problem, blamed=[], final=True):
         stalled = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.STALLED)
         stalled.update(state=CeremonyState.FAILED, reason=problem[:500])
 
 
-def _succeed(ceremony: Ceremony, fresh: TssRequest, certificate: Certificate, lease: Lease) -> str:
+def _succeed(ceremony: Ceremony, certificate: Certificate, fresh: TssRequest) -> str:
     """Publish the certificate with the transitions that it brings; or why that cannot be."""
-    vaults.hold_vault(fresh.vault)
     ceremony.refresh_from_db(fields=["state", "round"])
     if ceremony.state not in rounds.LISTENING:
         return ""
@@ -285,7 +274,7 @@ def _succeed(ceremony: Ceremony, fresh: TssRequest, certificate: Certificate, le
         return problem
 
     def rows() -> None:
-        _end(ceremony, lease, **_SUCCEEDED)
+        _end(ceremony, **_SUCCEEDED)
         publish.publish(ceremony, fresh, certificate)
 
     waking.wake_holders(fresh)
@@ -301,21 +290,15 @@ def _succeed(ceremony: Ceremony, fresh: TssRequest, certificate: Certificate, le
     return ""
 
 
-def _end(ceremony: Ceremony, lease: Lease | None, **changes: object) -> None:
+def _end(ceremony: Ceremony, **changes: object) -> None:
     """End the ceremony as it was read. Raises Stale."""
     # The round too: a message that completes one may come at this moment, and decides whether this stalls.
     as_read = {"session_id": ceremony.session_id, "state": ceremony.state, "round": ceremony.round}
-    changes["finished_at"] = timezone.now()
-    job = () if lease else (jobs.closing(JobKind.DRIVE_CEREMONY, ceremony.session_id),)
-    unchanged, *_ = at_once(alteration(Ceremony, as_read, changes, "RETURNING session_id"), *job)
-    if not unchanged:
+    changes |= {"finished_at": timezone.now(), "look_at": None}
+    if not at_once(alteration(Ceremony, as_read, changes, "RETURNING session_id"))[0]:
         raise Stale
     if ceremony.changes_shares:  # R24: others waited for it
-        waiting = TssRequest.objects.filter(vault=ceremony.vault_id, state=State.APPROVED)
-        for request_id in waiting.exclude(pk=ceremony.request_id).values_list("pk", flat=True):
-            jobs.ring(kind=JobKind.START_CEREMONY, reference=request_id)
-    if lease is not None:
-        lease.hold()
+        jobs.ring_waiting(ceremony.vault_id)
 
 
 def _next_attempt(

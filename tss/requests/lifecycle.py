@@ -1,8 +1,8 @@
 """The life of a request: one table of transitions and one function that performs them.
 
-A transition is a compare-and-swap on (id, state, version). Its event row, outbox row, job row and audit row
-are written in the same transaction, so exactly one of {last approval, reject, withdraw, cancel, expiry} wins
-and the others leave no trace.
+A transition is a compare-and-swap on (id, state, version). Its event row, outbox row and audit row are
+written in the same transaction, so exactly one of {last approval, reject, withdraw, cancel, expiry} wins and
+the others leave no trace.
 """
 
 import uuid
@@ -20,7 +20,7 @@ from runtime.prepared import Prepared, Question, Statement, ahead, at_once
 from runtime.together import Kind, Writing, alteration, insertion, together
 from tss import jobs
 from tss.errors import Stale
-from tss.models import COMPATIBLE_TYPES, JobKind, RequestEvent, RequestType, State, TssRequest
+from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
 from tss.representation import compatible_status, represent
 from tss.requests import approvals
 from vaults import services as vaults
@@ -114,19 +114,17 @@ def transition(
             failed_node_ids=list(failed_node_ids),
             retryable=retryable,
             attempt=attempt,
+            look_at=None,
         )
         detail = {"from": current, "reason": reason[:_MAX_REASON]}
         _event(request, kind="transition", actor=actor, detail=detail)
         _emit(request, _ENDS.get(to, "updated"))
         if to is State.APPROVED:
-            _APPROVED.add(request)
+            transaction.on_commit(lambda: _call_worker(request), robust=True)
         if rows is not None:
             rows()
         if request.type == RequestType.SIGN and current in STOPPABLE and to not in STOPPABLE:
             also(Statement(_NO_LONGER_EARLY, [request.pk]))
-        # After the rows, among which whoever works on the job may hold its lease.
-        if current is State.APPROVED and to is not State.RUNNING:
-            jobs.close(kind=JobKind.START_CEREMONY, reference=request.id)
         _audit(request, actor, to.lower(), {"version": request.version, "reason": reason})
     return request
 
@@ -167,14 +165,20 @@ def note(*, request: TssRequest, kind: str, actor: Actor, detail: dict[str, Any]
     return request
 
 
-def with_fresh(request_id: str, step: Callable[[TssRequest], T], *, in_turn: bool = False) -> T:
+def with_fresh(
+    request_id: str,
+    step: Callable[[TssRequest], T],
+    *,
+    in_turn: bool = False,
+    locks: Sequence[Statement] = (),
+) -> T:
     """Run `step` on the fresh request in one transaction, again and again while it is Stale.
 
     The request comes with its approvals: whoever adds one changes the version, so they are as fresh as it is.
-    in_turn: as `with_all`. Raises TssRequest.DoesNotExist; ServiceError 2000 when the request never comes to
-    rest.
+    in_turn: as `with_all`; locks: taken before it is read. Raises TssRequest.DoesNotExist; ServiceError 2000
+    when the request never comes to rest.
     """
-    return _with([request_id], lambda found: step(found[request_id]), in_turn=in_turn)
+    return _with([request_id], lambda found: step(found[request_id]), in_turn=in_turn, locks=locks)
 
 
 def with_all(
@@ -190,7 +194,8 @@ def with_all(
     work in vain. Not for a step that holds a vault, which others hold before the request.
     sharing: vaults that have to stay as they are meanwhile; asking: what else the step is going to ask.
     """
-    return _with(request_ids, step, in_turn=True, sharing=sharing, asking=asking)
+    locks = [statement for each in sorted(sharing) for statement in vaults.sharing_vault(each)]
+    return _with(request_ids, step, in_turn=True, locks=locks, asking=asking)
 
 
 def _with(
@@ -198,12 +203,11 @@ def _with(
     step: Callable[[Mapping[str, TssRequest]], T],
     *,
     in_turn: bool,
-    sharing: Collection[uuid.UUID] = (),
+    locks: Sequence[Statement],
     asking: Sequence[Question] = (),
 ) -> T:
     ids = sorted(request_ids)
     rows = (_IN_TURN if in_turn else _FRESH).on(requests=ids)
-    shared = [statement for each in sorted(sharing) for statement in vaults.sharing_vault(each)]
     held = _held.get().union(ids if in_turn else ())
     for _ in range(_MAX_TRIES):
         token = _held.set(held)
@@ -211,7 +215,7 @@ def _with(
             with (
                 transaction.atomic(),
                 changes(),
-                ahead(*asking, first=(*shared, rows, approvals.question(ids))) as (*_, found, decided),
+                ahead(*asking, first=(*locks, rows, approvals.question(ids))) as (*_, found, decided),
             ):
                 if len(found) < len(ids):
                     raise TssRequest.DoesNotExist
@@ -261,7 +265,6 @@ def changes() -> Iterator[None]:
         yield
         if not outermost:
             _CHANGES.flush()
-            _APPROVED.flush()
 
 
 def _changing(request: TssRequest) -> AbstractContextManager[object]:
@@ -325,14 +328,11 @@ def _audit(request: TssRequest, actor: Actor, what: str, detail: dict[str, Any])
     actor.did(f"tss_request.{what}", f"tss_request:{request.id}", detail, request.organisation_id)
 
 
-def _call_workers(approved: list[TssRequest]) -> Writing:
-    for request in approved:
-        # What has begun by now needs none.
-        if request.state == State.APPROVED:
-            jobs.ring(kind=JobKind.START_CEREMONY, reference=request.id)
-    yield []
+def _call_worker(request: TssRequest) -> None:
+    # What has begun in the same transaction needs none.
+    if request.state == State.APPROVED:
+        jobs.deliver(jobs.JobKind.START_CEREMONY, request.id)
 
 
 _Change = _Swap | _Condition | Statement | Model
 _CHANGES = Kind[_Change](_write, place=0)
-_APPROVED = Kind(_call_workers, place=1)

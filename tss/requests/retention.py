@@ -7,7 +7,7 @@ from django.conf import settings
 from django.db.models import Max, QuerySet
 from django.utils import timezone
 
-from tss.models import CeremonyState, Job, Message
+from tss.models import CeremonyState, Message
 from vaults.models import SignedRequest
 from webhooks.models import OutboxEvent
 
@@ -15,7 +15,7 @@ _BATCH = 500
 
 
 def prune() -> dict[str, int]:
-    """How many rows went: stored API answers, mailbox messages of ended ceremonies, finished jobs, events."""
+    """How many rows went: stored API answers, mailbox messages of ended ceremonies, events."""
     now = timezone.now()
     retention = timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
     events_kept = timedelta(seconds=settings.QUORATE["WEBHOOK_RETENTION_S"])
@@ -31,7 +31,6 @@ def prune() -> dict[str, int]:
         "events": _delete(
             OutboxEvent.objects.filter(created_at__lt=now - events_kept, sequence__lt=_newest_sequence())
         ),
-        "jobs": _delete(Job.objects.filter(done_at__lt=now - retention)),
     }
 
 

@@ -13,7 +13,7 @@ from django.utils import timezone
 
 from mpc.certificate import Certificate
 from runtime.together import together
-from tss import jobs, services, waking
+from tss import services, waking
 from tss.ceremonies import publish, rounds
 from tss.documents import stored_certificate
 from tss.errors import ItemRefused, Stale
@@ -23,7 +23,6 @@ from tss.models import (
     Approval,
     Ceremony,
     CeremonyState,
-    JobKind,
     Participant,
     RequestEvent,
     RequestType,
@@ -117,7 +116,6 @@ def _take_back(node: Node, vault: Vault, past: Past) -> bool:
         raise ItemRefused("not_yet", problem)
 
     def rows() -> None:
-        jobs.close(kind=JobKind.START_CEREMONY, reference=request.id)
         _end_ceremonies(request, past.certificate)
         if past.certificate is None:
             decrees.apply(request)
@@ -290,8 +288,6 @@ def _end_ceremonies(request: TssRequest, certificate: Certificate | None) -> Non
     """Attempts that these rows have for open: the nodes have ended them."""
     made_in = certificate.statement.context.session_id().hex() if certificate else ""
     going_on = request.ceremonies.filter(state__in=rounds.LISTENING).exclude(pk=made_in)
-    for ceremony in going_on:
-        jobs.close(kind=JobKind.DRIVE_CEREMONY, reference=ceremony.session_id)
     going_on.update(state=CeremonyState.FAILED, reason=_REASON, finished_at=timezone.now())
 
 
@@ -299,7 +295,6 @@ def _ceremony(request: TssRequest, certificate: Certificate) -> Ceremony:
     """The one that made the certificate, which has succeeded."""
     context, now = certificate.statement.context, timezone.now()
     session_id = context.session_id().hex()
-    jobs.close(kind=JobKind.DRIVE_CEREMONY, reference=session_id)
     ended = {"state": CeremonyState.SUCCEEDED, "reason": "", "blamed_node_ids": [], "finished_at": now}
     if request.ceremonies.filter(pk=session_id).update(**ended):
         return Ceremony.objects.select_related("request").get(pk=session_id)

@@ -111,6 +111,13 @@ def hold_vault(vault: Vault) -> None:
     vault.refresh_from_db(fields=["policy"])
 
 
+def holding_vault(vault_id: uuid.UUID) -> tuple[Statement, ...]:
+    """What does so on Postgres, for runtime.prepared.at_once; SQLite has one writer at a time."""
+    if connection.vendor != "postgresql":
+        return ()
+    return (Statement("SELECT 1 FROM vaults_vault WHERE id = %s FOR NO KEY UPDATE", [vault_id]),)
+
+
 def share_vault(vault: Vault) -> None:
     """As `hold_vault` for callers that leave one another alone: only those that hold the vault wait."""
     if not (sharing := sharing_vault(vault.pk)):

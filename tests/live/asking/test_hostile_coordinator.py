@@ -223,11 +223,6 @@ def insert_approval(stack: Stack, request_id: str, name: str, signed: dict[str, 
 
 def force_start(stack: Stack, request_id: str) -> None:
     stack.sql("UPDATE tss_tssrequest SET state = 'Approved', version = version + 1 WHERE id = %s", request_id)
-    stack.sql(
-        "INSERT INTO tss_job (kind, reference, due_at, fence, attempts, created_at)"
-        " VALUES ('start_ceremony', %s, now(), 0, 0, now())",
-        request_id,
-    )
 
 
 def insert_request(

@@ -58,7 +58,7 @@ def test_t01_kill_mid_ceremony_and_restart(stack: Stack, victim: str, round_numb
 @pytest.mark.story
 @pytest.mark.parametrize("victim", ["worker", "site"])
 def test_t01_kill_between_last_approval_and_start(stack: Stack, victim: str) -> None:
-    """The job row outlives the worker and the message in Redis (T02)."""
+    """The approved request outlives the worker and the message in Redis (T02)."""
     stack.kill("worker")
     vault_id = stack.vault(f"queued {victim}")
     request_id = stack.key_gen(vault_id, stack.group(vault_id, MEMBERS, 2))
