@@ -103,15 +103,17 @@ class Statement:
             try:
                 root = curve.parse_point(result.root_key)
                 shares = [curve.parse_point(share) for share in result.public_shares]
+                # The root is the value at 0, so that root and shares are values at consecutive integers.
+                if has_exact_degree(curve, [root, *shares], self.context.threshold):
+                    continue
+                # That takes no multiplication, and implies the root; this only tells what is wrong.
                 first = dict(enumerate(shares[: self.context.threshold], start=1))
                 interpolated = interpolate_point(curve, first)
             except (EncodingError, PointAtInfinity) as error:
                 raise InvalidCertificate("public_shares", str(error)) from None
             if interpolated != root:
                 raise InvalidCertificate("root_key", "is not what the public shares interpolate to")
-            # The root is the value at 0, so that root and shares are values at consecutive integers.
-            if not has_exact_degree(curve, [root, *shares], self.context.threshold):
-                raise InvalidCertificate("public_shares", "are not a sharing with this threshold")
+            raise InvalidCertificate("public_shares", "are not a sharing with this threshold")
 
 
 @dataclass(frozen=True)

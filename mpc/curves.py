@@ -11,6 +11,7 @@ handling) is not constant time.
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
+from functools import reduce
 from typing import Any, Literal
 
 import nacl.bindings as sodium
@@ -290,10 +291,8 @@ class _Ed25519(Curve):
 
     def sum(self, points: Iterable[Point]) -> Point:
         # libsodium's addition takes and returns the neutral element, so partial sums need no care.
-        total = self._neutral
-        for point in points:
-            total = sodium.crypto_core_ed25519_add(total, point.encoded)
-        return self._point(total)
+        terms = [point.encoded for point in points] or [self._neutral]
+        return self._point(reduce(sodium.crypto_core_ed25519_add, terms))
 
     def _point(self, encoded: bytes) -> Point:
         if encoded == self._neutral:

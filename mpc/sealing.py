@@ -20,6 +20,15 @@ from mpc.errors import DecryptionFailed, InvalidPoint
 KEY_SIZE = 32
 OVERHEAD = 32 + 16
 _NONCE = bytes(12)
+_PRIME = 2**255 - 19
+# The curve has 7 points of order 2, 4 or 8, its twist 3 of order 2 or 4; these are all their u.
+_SMALL_ORDER = (
+    0,
+    1,
+    _PRIME - 1,
+    0x00B8495F16056286FDB1329CEB8D09DA6AC49FF1FAE35616AEB8413B7C7AEBE0,
+    0x57119FD0DD4E22D8868E1C58C45C44045BEF839C55B1D0B1248C50A3BC959C5F,
+)
 
 
 def hkdf_sha256(secret: bytes, salt: bytes, info: bytes, size: int) -> bytes:
@@ -39,11 +48,8 @@ def public_key(private_key: bytes) -> bytes:
 
 def is_usable(recipient: bytes) -> bool:
     """False for X25519 keys of small order, with which every exchange gives zero (RFC 7748, 6.1)."""
-    try:
-        sodium.crypto_scalarmult(b"\x01" + bytes(31), recipient)
-    except SodiumError:
-        return False
-    return True
+    # As every exchange reads it: without the highest bit, and modulo the prime (RFC 7748, 5).
+    return int.from_bytes(recipient, "little") % 2**255 % _PRIME not in _SMALL_ORDER
 
 
 def seal(plaintext: bytes, recipient: bytes, context: bytes, ephemeral: bytes) -> bytes:

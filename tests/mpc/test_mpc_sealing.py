@@ -1,6 +1,8 @@
 """A sealed share opens for its recipient in its context and for nobody else."""
 
+import nacl.bindings as sodium
 import pytest
+from nacl.exceptions import RuntimeError as SodiumError
 
 from mpc.errors import DecryptionFailed, InvalidPoint
 from mpc.sealing import OVERHEAD, hkdf_sha256, is_usable, public_key, seal, unseal
@@ -101,3 +103,21 @@ def test_keys_of_small_order_are_refused_on_both_sides(key: str) -> None:
         seal(b"share", recipient, CONTEXT, EPHEMERAL)
     with pytest.raises(DecryptionFailed):
         unseal(recipient + bytes(32), PRIVATE, CONTEXT)
+
+
+def test_a_key_is_usable_exactly_if_libsodium_exchanges_with_it() -> None:
+    """Else the site would blame another than the nodes do. In every spelling, and beside each."""
+    prime = 2**255 - 19
+    eighth = 325606250916557431795983626356110631294008115727848805560023387167927233504
+    small = (0, 1, prime - 1, prime, prime + 1, eighth, pow(eighth, -1, prime))
+    refused = 0
+    for u in {(each + step) % 2**255 + top for each in small for step in (-1, 0, 1) for top in (0, 2**255)}:
+        key = u.to_bytes(32, "little")
+        try:
+            sodium.crypto_scalarmult(PRIVATE, key)
+        except SodiumError:
+            refused += 1
+            assert not is_usable(key)
+        else:
+            assert is_usable(key)
+    assert refused == 2 * len(small)
