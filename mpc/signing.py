@@ -255,26 +255,24 @@ def derive(
     Raises InvalidParameters for a hardened step, and what ExtendedPublicKey.child raises.
     """
     root = statement.result(curve.name)
-    _, point, tweak = _descend(curve, root.root_key, root.chain_code, rule, path)
-    return point, tweak
+    key, tweak = _descend(curve, root.root_key, root.chain_code, rule, path)
+    return key.point, tweak
 
 
 # A batch signs with neighbouring keys: their common path is walked once.
 @lru_cache(maxsize=1024)
 def _descend(
     curve: Curve, root_key: bytes, chain_code: bytes, rule: str, path: tuple[int, ...]
-) -> tuple[ExtendedPublicKey, Point, bytes | None]:
+) -> tuple[ExtendedPublicKey, bytes | None]:
     if not path:
-        root = ExtendedPublicKey(curve.name, root_key, chain_code, rule=rule)
-        return root, curve.parse_point(root_key), None
-    parent, _, total = _descend(curve, root_key, chain_code, rule, path[:-1])
+        return ExtendedPublicKey(curve.name, root_key, chain_code, rule=rule), None
+    parent, total = _descend(curve, root_key, chain_code, rule, path[:-1])
     tweak, _ = parent.child_tweak(path[-1])
     try:
         total = tweak if total is None else curve.scalar_add(total, tweak)
     except InvalidScalar:
         total = None
-    child = parent.child(path[-1])
-    return child, curve.parse_point(child.key), total
+    return parent.child(path[-1]), total
 
 
 def is_low(s: bytes) -> bool:

@@ -22,10 +22,10 @@ key field 0x00 || A, i as 4 bytes big-endian, in a text that begins with cpub:
 import hashlib
 import hmac
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import InitVar, dataclass, field
 
 from mpc.base58 import b58decode_check, b58encode_check
-from mpc.curves import ED25519, SECP256K1, curve_named
+from mpc.curves import ED25519, SECP256K1, Point, curve_named
 from mpc.encoding import Reader, Writer, parse_record
 from mpc.errors import EncodingError, InvalidParameters
 from mpc.hash160 import hash160
@@ -43,7 +43,9 @@ class ExtendedPublicKey:
     """A public key that has public children.
 
     key: encoded point; chain_code: 32 bytes; parent_fingerprint: 4 bytes; rule: how Ed25519 keys have
-    children, "" or COBO. Raises EncodingError for a key, chain code or position that no derivation can have.
+    children, "" or COBO; computed: the key as a point, where the caller has it, for checking one of Ed25519
+    costs more than deriving it. Raises EncodingError for a key, chain code or position that no derivation can
+    have.
     """
 
     curve: str
@@ -53,9 +55,13 @@ class ExtendedPublicKey:
     parent_fingerprint: bytes = bytes(4)
     child_number: int = 0
     rule: str = ""
+    computed: InitVar[Point | None] = None
+    point: Point = field(init=False, repr=False, compare=False)
 
-    def __post_init__(self) -> None:
-        curve_named(self.curve).parse_point(self.key)
+    def __post_init__(self, computed: Point | None) -> None:
+        curve = curve_named(self.curve)
+        known = computed is not None and computed.encoded == self.key and len(self.key) == curve.point_size
+        object.__setattr__(self, "point", computed if known else curve.parse_point(self.key))
         if len(self.chain_code) != 32:
             raise EncodingError("chain_code", "must be 32 bytes")
         if (
@@ -84,12 +90,12 @@ class ExtendedPublicKey:
     def parse(cls, text: str, curve: str) -> "ExtendedPublicKey":
         """Parse the text of a key on this curve. Raises EncodingError."""
         rule = COBO if text.startswith("cpub") else ""
-        place, chain_code, field = parse_layout(text, _VERSIONS[rule])
+        place, chain_code, key = parse_layout(text, _VERSIONS[rule])
         if curve == ED25519.name:
-            if field[0] != 0:
+            if key[0] != 0:
                 raise EncodingError("key", "not an Ed25519 key field")
-            field = field[1:]
-        return cls(curve, field, chain_code, *place, rule)
+            key = key[1:]
+        return cls(curve, key, chain_code, *place, rule)
 
     def fingerprint(self) -> bytes:
         """The first 4 bytes of the key's identifier (BIP 32, Key identifiers)."""
@@ -126,9 +132,9 @@ class ExtendedPublicKey:
         """
         tweak, chain_code = self.child_tweak(index)
         curve = curve_named(self.curve)
-        key = curve.add(curve.parse_point(self.key), curve.base_multiply(tweak))
+        key = curve.add(self.point, curve.base_multiply(tweak))
         place = (self.depth + 1, self.fingerprint(), index)
-        return ExtendedPublicKey(self.curve, key.encoded, chain_code, *place, self.rule)
+        return ExtendedPublicKey(self.curve, key.encoded, chain_code, *place, self.rule, key)
 
     def derive(self, path: Sequence[int]) -> "ExtendedPublicKey":
         """The descendant along `path`. Raises as `child`."""

@@ -369,3 +369,14 @@ def _root(curve: str, depth: int = 0, child_number: int = 0) -> ExtendedPublicKe
     return ExtendedPublicKey(
         curve, key, hashlib.sha256(b"chain code").digest(), depth, bytes(4), child_number
     )
+
+
+@pytest.mark.parametrize("curve", [SECP256K1, ED25519], ids=lambda curve: curve.name)
+def test_a_computed_point_spares_the_check_of_no_other_key(curve: Curve) -> None:
+    one, two = (curve.base_multiply(curve.encode_int(each)) for each in (1, 2))
+    assert ExtendedPublicKey(curve.name, one.encoded, bytes(32), computed=two).point == one
+    with pytest.raises(EncodingError):
+        ExtendedPublicKey(curve.name, bytes(curve.point_size), bytes(32), computed=two)
+    foreign = (ED25519 if curve is SECP256K1 else SECP256K1).base_multiply(b"\x07" * 32)
+    with pytest.raises(EncodingError):
+        ExtendedPublicKey(curve.name, foreign.encoded, bytes(32), computed=foreign)
