@@ -198,10 +198,13 @@ def nonce_agg(pubnonces: Sequence[bytes]) -> bytes:
 # ---------------------------------------------------------------------------------------- round 2: signatures
 
 
-def sign(secnonce: bytearray, secshare: bytes, my_id: int, session_ctx: SessionContext) -> bytes:
-    """Sign: a partial signature, 32 bytes.
+def sign(
+    secnonce: bytearray, secshare: bytes, my_id: int, session_ctx: SessionContext, pubnonce: bytes = b""
+) -> bytes:
+    """Sign: a partial signature, 32 bytes. Spends secnonce.
 
-    Spends secnonce. Raises InvalidParameters, InvalidContribution; UnknownFault if it computed wrongly.
+    pubnonce: what NonceGen gave with it, which the last step else computes again. Raises InvalidParameters,
+    InvalidContribution; UnknownFault if it computed wrongly.
     """
     k_1, k_2 = spend_nonce(SECP256K1, secnonce)
     ids, pubshares = session_ctx.signers_ctx.ids, session_ctx.signers_ctx.pubshares
@@ -219,7 +222,7 @@ def sign(secnonce: bytearray, secshare: bytes, my_id: int, session_ctx: SessionC
         SECP256K1.scalar_multiply(secret_scalar, SECP256K1.encode_int(public))
         for secret_scalar, public in ((k_1, sign_r), (k_2, sign_r * b), (secshare, factor))
     )
-    if not partial_sig_verify_internal(psig, my_id, _pubnonce(k_1, k_2), pubshare, session_ctx):
+    if not partial_sig_verify_internal(psig, my_id, pubnonce or _pubnonce(k_1, k_2), pubshare, session_ctx):
         raise UnknownFault("computation_fault", "the own partial signature is wrong")
     return psig
 

@@ -6,6 +6,7 @@ tweak of the root; RFC 9591 knows no tweaks, so each share moves by the scalar t
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import ClassVar
 
 from coincurve import PublicKeyXOnly
@@ -57,9 +58,10 @@ class FrostSession(ABC):
 
 
 class FrostItem(ABC):
-    """An item before the first round. pubnonce_size: bytes."""
+    """An item before the first round. pubnonce_size: bytes; own_pubnonce: what `nonce_gen` gave."""
 
     pubnonce_size: ClassVar[int]
+    own_pubnonce = b""
 
     @abstractmethod
     def nonce_gen(self, index: int, secshare: bytes, rand: bytes, extra_in: bytes) -> tuple[bytearray, bytes]:
@@ -78,7 +80,7 @@ def frost_items(context: SigningContext, statement: Statement) -> tuple[FrostIte
         rule = SCHEMES[context.protocol].rule
         return tuple(_Ed25519Item(statement, pubshares, item, rule) for item in context.items)
     holders = statement.context
-    signers_ctx = bip445.SignersContext(
+    signers_ctx = _signers_context(
         holders.receivers,
         holders.threshold,
         tuple(index - 1 for index in pubshares),
@@ -89,6 +91,9 @@ def frost_items(context: SigningContext, statement: Statement) -> tuple[FrostIte
 
 
 # ---------------------------------------------------------------------------------------- BIP 445
+
+# Public, and the same whenever these holders of a set sign: validated once.
+_signers_context = lru_cache(maxsize=256)(bip445.SignersContext)
 
 
 class _Bip340Item(FrostItem):
@@ -103,7 +108,9 @@ class _Bip340Item(FrostItem):
     def nonce_gen(self, index: int, secshare: bytes, rand: bytes, extra_in: bytes) -> tuple[bytearray, bytes]:
         pubshare = self.signers_ctx.pubshares[self.signers_ctx.ids.index(index - 1)]
         thresh_pk = bip445.xbytes(bip445.tweaked_key(self.signers_ctx.thresh_pk, self.tweaks).Q)
-        return bip445.nonce_gen(rand, secshare, pubshare, thresh_pk, self.message, extra_in)
+        secnonce, pubnonce = bip445.nonce_gen(rand, secshare, pubshare, thresh_pk, self.message, extra_in)
+        self.own_pubnonce = pubnonce
+        return secnonce, pubnonce
 
     def session(self, pubnonces: Mapping[int, bytes]) -> FrostSession:
         return _Bip340Session(self, pubnonces)
@@ -120,7 +127,7 @@ class _Bip340Session(FrostSession):
         self.public_key = bip445.xbytes(self._context.values.Q)
 
     def sign(self, index: int, secshare: bytes, secnonce: bytearray) -> bytes:
-        return bip445.sign(secnonce, secshare, index - 1, self._context)
+        return bip445.sign(secnonce, secshare, index - 1, self._context, self._item.own_pubnonce)
 
     def is_good(self, index: int, psig: bytes) -> bool:
         item = self._item
@@ -153,7 +160,8 @@ class _Ed25519Item(FrostItem):
             for which in (b"hiding", b"binding")
         )
         secnonce, comm = rfc9591.commit(self.move_share(secshare), hiding, binding)
-        return secnonce, comm.hiding.encoded + comm.binding.encoded
+        self.own_pubnonce = comm.hiding.encoded + comm.binding.encoded
+        return secnonce, self.own_pubnonce
 
     def session(self, pubnonces: Mapping[int, bytes]) -> FrostSession:
         return _Ed25519Session(self, pubnonces)
@@ -172,12 +180,22 @@ class _Ed25519Session(FrostSession):
     def __init__(self, item: _Ed25519Item, pubnonces: Mapping[int, bytes]) -> None:
         self._item = item
         self.public_key = item.group_public_key.encoded
-        commitment_list = {index: _parse_commitment(index, each) for index, each in pubnonces.items()}
+        commitment_list = {index: self._commitment(index, each) for index, each in pubnonces.items()}
         self._package = rfc9591.SigningPackage(item.group_public_key, item.message, commitment_list)
         try:
             _ = self._package.group_commitment
         except PointAtInfinity:
+            # Or libsodium has refused to multiply a binding nonce: whose?
+            for index, commitment in commitment_list.items():
+                _parse_nonce(index, commitment.binding.encoded)
             raise UnknownFault("point_at_infinity", "the nonces cancel out") from None
+
+    def _commitment(self, index: int, pubnonce: bytes) -> rfc9591.Commitment:
+        """Valid only once the group commitment is made: for that libsodium multiplies the binding nonce, and
+        checks it first as `parse_point` does."""
+        hiding, binding = pubnonce[: ED25519.point_size], pubnonce[ED25519.point_size :]
+        own = pubnonce == self._item.own_pubnonce
+        return rfc9591.Commitment(Point(hiding) if own else _parse_nonce(index, hiding), Point(binding))
 
     def sign(self, index: int, secshare: bytes, secnonce: bytearray) -> bytes:
         return rfc9591.sign(index, self._item.move_share(secshare), secnonce, self._package)
@@ -192,10 +210,9 @@ class _Ed25519Session(FrostSession):
         return is_signed(self.public_key, self._item.message, signature)
 
 
-def _parse_commitment(index: int, pubnonce: bytes) -> rfc9591.Commitment:
-    half = ED25519.point_size
+def _parse_nonce(index: int, encoded: bytes) -> Point:
     try:
-        return rfc9591.Commitment(ED25519.parse_point(pubnonce[:half]), ED25519.parse_point(pubnonce[half:]))
+        return ED25519.parse_point(encoded)
     except EncodingError as error:
         # Test 63: the identity, small order, or another encoding of a point.
         raise MalformedMessage(index, "pubnonce", error.detail) from None

@@ -16,6 +16,7 @@ from mpc.errors import (
     InvalidParameters,
     MalformedMessage,
     ProtocolAbort,
+    UnknownFault,
     WrongState,
 )
 from mpc.schemes import start
@@ -201,10 +202,17 @@ def test_61_nonces_are_those_of_the_signers(base: Ceremony, protocol: str) -> No
 IDENTITY = b"\x01" + bytes(31)
 SMALL_ORDER = bytes(32)
 NON_CANONICAL = (2**255 - 19 + 1).to_bytes(32, "little")
+OFF_THE_CURVE = b"\x02" + bytes(31)
+GOOD = ED25519.base_multiply(ED25519.encode_int(5)).encoded
+MIXED = [
+    sodium.crypto_core_ed25519_add(GOOD, each) for each in ((2**255 - 20).to_bytes(32, "little"), SMALL_ORDER)
+]
 
 
 @pytest.mark.parametrize(
-    "point", [IDENTITY, SMALL_ORDER, NON_CANONICAL], ids=["identity", "order 4", "y=p+1"]
+    "point",
+    [IDENTITY, SMALL_ORDER, NON_CANONICAL, OFF_THE_CURVE, *MIXED],
+    ids=["identity", "order 4", "y=p+1", "y=2", "order 2L", "order 4L"],
 )
 def test_63_bad_ed25519_points_are_refused(base: Ceremony, point: bytes) -> None:
     assert not sodium.crypto_core_ed25519_is_valid_point(point)
@@ -213,6 +221,13 @@ def test_63_bad_ed25519_points_are_refused(base: Ceremony, point: bytes) -> None
         body = session.sent[0][CHEATER][0]
         session.forge(0, CHEATER, body[: 32 * place] + point + body[32 * (place + 1) :])
         assert blame(session, 0) == {(MalformedMessage, CHEATER, "malformed_message")}
+
+
+def test_a_partial_signature_that_does_not_fit_the_nonce_that_was_sent_stays_here(base: Ceremony) -> None:
+    session = session_of(base, SIGN_BIP340)
+    vars(session.machines[1])["_secnonces"][0][31] ^= 1
+    with pytest.raises(UnknownFault, match="own partial signature"):
+        session.deliver(1, 0)
 
 
 def test_64_nonces_that_cancel_do_not_hide_the_cheater(base: Ceremony) -> None:
