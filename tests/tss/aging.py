@@ -183,11 +183,14 @@ def _note(node: Node, request: TssRequest, certificate: Certificate) -> None:
     context = certificate.statement.context
     record = ShareRecord.made_in(context, before.vault_id, before.group_id, FINAL)
     sealed = key.seal(share_place(record, own_id), share.encode())
-    pairs = key.open(share_place(before, own_id, "pairs"), store.shares.pairs(before.session_id))
+    pairs = node.signing.pairing.open(before)
+    assert pairs is not None
+    paired = key.seal(share_place(record, own_id, "pairs"), pairs.encode())
     with store.database.transaction():
         _known(node, request)
         store.shares.add(replace(record, sealed=sealed, certificate=certificate.encode()))
-        store.shares.add_pairs(record.session_id, key.seal(share_place(record, own_id, "pairs"), pairs))
+        store.shares.add_pending_pairs(record.session_id, b"")
+        store.shares.finish_pairs(record.session_id, paired)
         store.shares.retire([before], now_ms())
         store.shares.erase(before.session_id)
         store.anchors.adopted(Intent.parse(request.intent.encode()), certificate, key, now_ms())

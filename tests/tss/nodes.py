@@ -13,7 +13,7 @@ from mpc import schemes
 from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
-from mpc.pairs import Pairs
+from mpc.pairs import Pairs, PendingPairs
 from product import VERSION
 from tests.accounts.authenticator import Authenticator
 from tss import services
@@ -58,7 +58,7 @@ class Signer:
     machine: Any = field(default=None, repr=False)
     certificate: Certificate | None = None
     pending: KeyShare | None = field(default=None, repr=False)
-    pairs: Pairs | None = field(default=None, repr=False)
+    pairs: PendingPairs | None = field(default=None, repr=False)
     # By the hash of the set's certificate.
     shares: dict[bytes, KeyShare] = field(default_factory=dict, repr=False)
     pairs_of: dict[bytes, Pairs] = field(default_factory=dict, repr=False)
@@ -225,7 +225,7 @@ class Signer:
         if self.certificate is not None and self.pending is not None:
             self.shares[self.certificate.hash()] = self.pending
             if self.pairs is not None:
-                self.pairs_of[self.certificate.hash()] = self.pairs
+                self.pairs_of[self.certificate.hash()] = self.pairs.finish()
         self._send_all(ceremony, step)
 
     def _send_all(self, ceremony: Ceremony, step: Any) -> None:
