@@ -58,8 +58,11 @@ def test_one_claim_at_a_time(site: Site) -> None:
 def test_what_is_not_due_is_left_alone(site: Site) -> None:
     ceremony, request = site.started(), site.request(site.new_group())
     assert jobs.claim(START, request.id) is None
-    assert jobs.claim(DRIVE, ceremony.pk) is None
     assert (jobs.due(), jobs.oldest_due_s(), jobs.count()) == ([], None, 1)
+    # A bell that comes too early.
+    assert run_job(DRIVE, ceremony.pk)
+    assert (fresh(ceremony.request).state, jobs.due()) == ("Running", [])
+    assert jobs.claim(DRIVE, ceremony.pk) is None
 
 
 @pytest.mark.parametrize(("column", "limit"), [("progress_at", "ROUND_TIMEOUT_S"), ("deadline", "")])
@@ -208,6 +211,20 @@ def test_broker_is_rung_after_the_commit_only(
         site.run(ceremony)
         assert sent == []
     assert sent == [(START, ceremony.request_id), (DRIVE, ceremony.pk)]
+
+
+@pytest.mark.django_db(transaction=True)
+def test_only_a_turn_does_not_wait_for_the_disk(site: Site) -> None:
+    if connection.vendor != "postgresql":
+        pytest.skip("a setting of Postgres")
+    request = site.approved()
+    with connection.cursor() as cursor:
+        cursor.execute("SET synchronous_commit = local")
+        turn_of(START, request.id)
+        cursor.execute("SHOW synchronous_commit")
+        found = cursor.fetchone()
+        cursor.execute("RESET synchronous_commit")
+    assert found == ("local",)
 
 
 def test_a_sign_that_goes_well_needs_no_worker(

@@ -18,7 +18,7 @@ _REFERENCE = {JobKind.START_CEREMONY: "tss_request_id", JobKind.DRIVE_CEREMONY: 
 
 
 def run(kind: JobKind, reference: str) -> bool:
-    """Do the step if it is due and nobody else's turn; whether this call did it."""
+    """Do the step unless it is another's turn, or was put off; whether this call did it."""
     turn = jobs.claim(kind, reference)
     if turn is None:
         return False

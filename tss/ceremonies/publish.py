@@ -11,17 +11,30 @@ from datetime import datetime
 from django.utils import timezone
 
 from mpc.certificate import Certificate
+from runtime.prepared import Prepared, Statement, ahead, at_once
+from runtime.together import alteration, insertion
 from tss import webhook_events
 from tss.documents import intent_of, manifest_of
 from tss.errors import Stale
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, TssRequest
+from tss.requests import obstacles
 from tss.services import recheck
 from vaults import counts, selectors
 from vaults import services as vaults
-from vaults.models import Curve, Group, GroupStatus, GroupType, Holder, KeyShareGroup, RootKey, Vault
+from vaults.models import Curve, Group, GroupStatus, GroupType, Holder, KeyShareGroup, RootKey
 
 _BASE62 = string.digits + string.ascii_uppercase + string.ascii_lowercase
 _SHARE_GROUP_ID_LENGTH = 20
+_GROUP = Prepared(lambda group: Group.objects.select_related("vault").filter(pk=group))
+_IN_USE = Prepared(
+    lambda group: ShareSet.objects.filter(group=group, active=True).select_related("group__vault")
+)
+_CURVES = Prepared(lambda group: KeyShareGroup.objects.filter(group=group).values_list("curve", flat=True))
+_STALLED = Prepared(
+    lambda group: Ceremony.objects.filter(
+        request__target_group=group, state=CeremonyState.STALLED
+    ).values_list("pk", flat=True)
+)
 
 
 def conflict(request: TssRequest, certificate: Certificate) -> str:
@@ -31,26 +44,26 @@ def conflict(request: TssRequest, certificate: Certificate) -> str:
     holders have the shares. Root keys never change.
     """
     intent = intent_of(request.intent)
-    group = Group.objects.get(pk=request.target_group_id)
-    roots = RootKey.objects.filter(vault=request.vault_id)
-    stored = dict(roots.values_list("curve", "root_extended_public_key"))
+    retired = _retired_group(request)
+    [group], roots, sets, mains = at_once(
+        _GROUP.on(group=request.target_group_id),
+        obstacles.root_keys(request.vault_id),
+        obstacles.active_sets([str(each) for each in (request.target_group_id, retired) if each]),
+        obstacles.main_groups(request.vault_id),
+    )
+    stored, active = dict(roots), dict(sets)
     if intent.source is None and stored:
         return "the vault has root keys meanwhile"
     if intent.source is not None and stored != _root_keys(certificate):
         return "the certificate is not of the vault's root keys"
     if group.retired_at is not None:
         return "the target group was deleted or replaced meanwhile"
-    if _active_hash(group.pk) != intent.target.certificate_hash.hex():
+    if active.get(group.pk, "") != intent.target.certificate_hash.hex():
         return "the target group has another share set meanwhile"
-    retired = _retired_group(request)
-    if retired is not None and _active_hash(retired) != intent.retires[0].certificate_hash.hex():
+    if retired is not None and active.get(retired, "") != intent.retires[0].certificate_hash.hex():
         return "the group to be retired has another share set meanwhile"
-    if group.type == GroupType.MAIN and group.status == GroupStatus.NEW:
-        mains = Group.objects.filter(
-            vault=request.vault_id, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at=None
-        )
-        if mains.exclude(pk__in=[retired] if retired else []).exists():
-            return "the vault has an active MainGroup meanwhile"
+    if group.type == GroupType.MAIN and group.status == GroupStatus.NEW and set(mains) - {retired}:
+        return "the vault has an active MainGroup meanwhile"
     return ""
 
 
@@ -62,9 +75,12 @@ def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -
         vaults.supersede_main(main)
         _supersede(main, by=ceremony)
         webhook_events.group_updated(main)
-    group = Group.objects.get(pk=request.target_group_id)
-    _supersede(group, by=ceremony)
-    share_set = ShareSet.objects.create(
+    target = request.target_group_id
+    with ahead(*(each.on(group=target) for each in (_GROUP, _CURVES, _IN_USE, _STALLED))):
+        [group], named = _GROUP(group=target), _CURVES(group=target)
+        _supersede(group, by=ceremony)
+    vault = group.vault
+    share_set = ShareSet(
         group=group,
         ceremony=ceremony,
         epoch=certificate.statement.context.epoch,
@@ -77,30 +93,33 @@ def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -
     webhook_events.set_activated(share_set)
     if group.status != GroupStatus.NEW:
         _replace_holders(group, request)
-    _change_group(group, request)
-    _name_keys(group, request, _root_keys(certificate))
+    changed, *_ = at_once(
+        _change_of(group, request),
+        insertion([share_set]),
+        *_naming(group, request, _root_keys(certificate), named),
+    )
+    if not changed:
+        raise Stale
     webhook_events.group_updated(group)
     if intent_of(request.intent).source is None:
-        vaults.announce_vault(Vault.objects.get(pk=request.vault_id), "mpc_vaults.updated")
-    recheck(request.vault)
+        vaults.announce_vault(vault, "mpc_vaults.updated")
+    recheck(vault)
 
 
-def _change_group(group: Group, request: TssRequest) -> None:
+def _change_of(group: Group, request: TssRequest) -> Statement:
     manifest = manifest_of(request.manifest)
-    unchanged = Group.objects.filter(
-        pk=group.pk, manifest_hash=group.manifest_hash, status=group.status, retired_at=None
-    )
-    changed = unchanged.update(
-        status=GroupStatus.VALID,
-        epoch=manifest.epoch,
-        threshold=manifest.threshold,
-        participants=manifest.participants,
-        manifest=request.manifest,
-        manifest_hash=manifest.hash().hex(),
-        next_refresh_at=_next_refresh(group, request),
-    )
-    if changed != 1:
-        raise Stale
+    as_read = {"manifest_hash": group.manifest_hash, "status": group.status}
+    changes = {
+        "status": GroupStatus.VALID,
+        "epoch": manifest.epoch,
+        "threshold": manifest.threshold,
+        "participants": manifest.participants,
+        "manifest": request.manifest,
+        "manifest_hash": manifest.hash().hex(),
+        "next_refresh_at": _next_refresh(group, request),
+    }
+    # Without dashes, as SQLite keeps it.
+    return alteration(Group, {"id": group.pk.hex, **as_read}, changes, "AND retired_at IS NULL RETURNING id")
 
 
 def _next_refresh(group: Group, request: TssRequest) -> datetime | None:
@@ -128,14 +147,14 @@ def _replace_holders(group: Group, request: TssRequest) -> None:
         counts.count(selectors.holders_scope(group.vault_id), len(holders) - len(before))
 
 
-def _name_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None:
-    if intent_of(request.intent).source is None:
-        RootKey.objects.bulk_create(
-            RootKey(vault_id=request.vault_id, curve=curve, root_extended_public_key=xpub)
-            for curve, xpub in keys.items()
-        )
-    known = set(KeyShareGroup.objects.filter(group=group).values_list("curve", flat=True))
-    KeyShareGroup.objects.bulk_create(
+def _naming(group: Group, request: TssRequest, keys: dict[str, str], named: list[str]) -> list[Statement]:
+    """What stores the keys. named: the curves for which the group has a name already."""
+    roots = [
+        RootKey(vault_id=request.vault_id, curve=curve, root_extended_public_key=xpub)
+        for curve, xpub in keys.items()
+        if intent_of(request.intent).source is None
+    ]
+    shares = [
         KeyShareGroup(
             id="".join(secrets.choice(_BASE62) for _ in range(_SHARE_GROUP_ID_LENGTH)),
             group=group,
@@ -143,29 +162,27 @@ def _name_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None:
             root_extended_public_key=xpub,
         )
         for curve, xpub in keys.items()
-        if curve not in known
-    )
+        if curve not in named
+    ]
+    return [insertion(rows) for rows in (roots, shares) if rows]
 
 
 def _supersede(group: Group, *, by: Ceremony) -> None:
     now = timezone.now()
-    for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
+    for share_set in _IN_USE(group=group.pk):
         ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=now)
         webhook_events.set_superseded(share_set)
     # Of two sets from one base only one becomes final (R26): what has not, never will.
-    stalled = Ceremony.objects.filter(request__target_group=group, state=CeremonyState.STALLED)
-    stalled.exclude(pk=by.pk).update(state=CeremonyState.FAILED)
+    if stalled := set(_STALLED(group=group.pk)) - {by.pk}:
+        Ceremony.objects.filter(pk__in=stalled, state=CeremonyState.STALLED).update(
+            state=CeremonyState.FAILED
+        )
 
 
 def _retired_group(request: TssRequest) -> uuid.UUID | None:
     """The Main group whose place the target takes (R26)."""
     retired = [uuid.UUID(each.group_id) for each in intent_of(request.intent).retires]
     return next((group_id for group_id in retired if group_id != request.target_group_id), None)
-
-
-def _active_hash(group_id: uuid.UUID) -> str:
-    rows = ShareSet.objects.filter(group=group_id, active=True)
-    return rows.values_list("certificate_hash", flat=True).first() or ""
 
 
 def _root_keys(certificate: Certificate) -> dict[str, str]:

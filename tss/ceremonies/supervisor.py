@@ -17,7 +17,7 @@ from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import Signature
 from runtime import clock
-from runtime.prepared import Statement, at_once
+from runtime.prepared import Prepared, Statement, at_once
 from runtime.together import alteration
 from tss import jobs, waking
 from tss.ceremonies import attempts, blame, certificates, publish, rounds, signatures
@@ -48,12 +48,15 @@ _SUCCEEDED: dict[str, object] = {
     "blamed_node_ids": [],
     "proven": False,
 }
+_CEREMONY = Prepared(
+    lambda session: Ceremony.objects.select_related("request__target_group").filter(pk=session)
+)
 _PAIRWISE = "DELETE FROM tss_message WHERE ceremony_id = %s AND recipient <> 0"
 
 
 def drive(session_id: str) -> datetime | None:
     """Look at a ceremony: finish it with its certificate, fail it when it is overdue, or wait."""
-    ceremony = Ceremony.objects.select_related("request__target_group").get(pk=session_id)
+    [ceremony] = _CEREMONY(session=session_id)
     if ceremony.state not in rounds.LISTENING:
         return None
     try:

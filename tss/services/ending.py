@@ -5,6 +5,7 @@ import logging
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
+from runtime.prepared import Prepared
 from runtime.together import together
 from tss import waking
 from tss.errors import Stale
@@ -19,6 +20,13 @@ logger = logging.getLogger(__name__)
 
 _MAX_TRIES = 64
 _RECHECK = Actor.system("recheck")
+_WAITING = Prepared(
+    lambda vault: (
+        TssRequest.objects.filter(vault=vault, state__in=STOPPABLE)
+        .select_related("target_group")
+        .order_by("pk")
+    )
+)
 
 
 def cancel_request(*, actor: Actor, request: TssRequest) -> TssRequest:
@@ -101,11 +109,12 @@ def recheck(vault: Vault) -> None:
 
     Belongs last in the transaction of what changed the vault, before its audit row.
     """
-    waiting = TssRequest.objects.filter(vault=vault, state__in=STOPPABLE)
     for _ in range(_MAX_TRIES):
+        if not (waiting := _WAITING(vault=vault.pk)):
+            return
         try:
             with transaction.atomic(), together():
-                for request in waiting.select_related("target_group").order_by("pk"):
+                for request in waiting:
                     if reason := obstacle(request):
                         waking.wake_holders(request)
                         transition(request=request, to=State.UNSATISFIABLE, actor=_RECHECK, reason=reason)
