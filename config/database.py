@@ -2,6 +2,7 @@
 
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote, urlencode
 
 from config.addresses import server
 from config.environment import BadSetting
@@ -39,15 +40,17 @@ def postgres(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
     }
 
 
-def one_session(settings: dict[str, Any]) -> dict[str, Any]:
-    """The same with one lasting connection instead of a pool, straight to the server.
+def one_session(settings: dict[str, Any]) -> str:
+    """The same as an address, for one lasting connection straight to the server.
 
     So the limits of waiting can travel with it: no migration runs for who uses this.
     """
-    options = {key: value for key, value in settings["OPTIONS"].items() if key != "pool"}
+    names = {"dbname": "NAME", "user": "USER", "password": "PASSWORD", "host": "HOST", "port": "PORT"}
+    options = {key: settings[name] for key, name in names.items() if settings[name]} | settings["OPTIONS"]
+    del options["pool"]
     limits = " ".join(f"-c {name}={value}" for name, value in time_outs.LIMITS.items())
     options["options"] = f"{limits} {options.get('options', '')}".strip()
-    return {**settings, "OPTIONS": options}
+    return f"postgresql://?{urlencode(options, quote_via=quote)}"
 
 
 def _known_options() -> set[str]:

@@ -17,7 +17,6 @@ x-coordinator: &coordinator
     DJANGO_SETTINGS_MODULE: config.settings.production
     # The proxy's host name; 127.0.0.1 is for the health check and for nodes in the site's own network.
     ALLOWED_HOSTS: "127.0.0.1,${QUORATE_HOST:?put QUORATE_HOST=quorate.example.com into docker/.env}"
-    SERVICE_SIGNER: ${SERVICE_SIGNER:-celery}
     SECRET_KEY_FILE: /run/secrets/secret_key
     RESPONSE_SIGNING_KEY_FILE: /run/secrets/response_signing_key
     DATABASE_URL_FILE: /run/secrets/database_url
@@ -116,12 +115,10 @@ services:
     profiles: [service-signer]
     command: ["quorate", "service-signer"]
     environment:
-      DJANGO_SETTINGS_MODULE: config.settings.service_signer
       SERVICE_SIGNER_DATABASE_URL_FILE: /run/secrets/service_signer_database_url
       SERVICE_SIGNER_STATE: /var/lib/quorate
       SERVICE_SIGNER_KEY_FILE: /run/secrets/service_signer_key
-      REDIS_URL_FILE: /run/secrets/redis_url
-    secrets: [service_signer_database_url, service_signer_key, redis_url]
+    secrets: [service_signer_database_url, service_signer_key]
     volumes: ["service_signer:/var/lib/quorate"]
     # HTTP goes to the same machine only, so it lives in the site's network and calls 127.0.0.1.
     network_mode: service:site

@@ -175,8 +175,6 @@ def _plan(wishes: Wishes) -> Plan:
         "WEBAUTHN_ORIGINS": url,
         "SECRET_KEY": secrets.token_urlsafe(48),
         "RESPONSE_SIGNING_KEY": secrets.token_hex(32),
-        # A site that is there may have one that waits to be woken.
-        **({} if known else {"SERVICE_SIGNER": "poll"}),
     }
     values |= known | {"DATABASE_URL": database_url, "REDIS_URL": redis_url}
     port = wishes.port or units.known_port(wishes.units) or 8000

@@ -123,11 +123,10 @@ def relay(file: Path | None, rest: tuple[str, ...]) -> None:
 @_own_environment
 @_rest
 def service_signer(file: Path | None, rest: tuple[str, ...]) -> None:
-    """The service's own node, woken by the site. Other options are those of `celery worker`."""
+    """`signer run` for the service's own node, by SERVICE_SIGNER_*. Other options are passed over."""
     os.environ["DJANGO_SETTINGS_MODULE"] = "config.settings.service_signer"
     _load(file)
-    queue = ("--beat", "--queues", "service_signer", "--concurrency", "1")
-    _celery("worker", *queue, "--loglevel", "INFO", *rest)
+    import_module("quorate.service_signer").run()
 
 
 @main.command(context_settings=_PASS_ALL_ON)

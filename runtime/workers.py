@@ -23,10 +23,10 @@ def crowded() -> bool:
     return bool(queue.message_count >= _CROWD)
 
 
-def call(task: str, *args: int | str, queue: str | None = None) -> None:
+def call(task: str, *args: int | str) -> None:
     """Ring the broker; the caller never fails for it."""
     try:
-        current_app.send_task(task, args=args, queue=queue, retry=False)
+        current_app.send_task(task, args=args, retry=False)
     except (OperationalError, RedisError, OSError) as error:
         logger.warning("broker not reachable, %s waits for the sweeper: %s", task, error)
 
@@ -41,7 +41,7 @@ def call_again(task: str) -> None:
     call(task)
 
 
-def call_after_commit(task: str, *args: int | str, queue: str | None = None) -> None:
+def call_after_commit(task: str, *args: int | str) -> None:
     """Ring once the current transaction has committed (at once outside of one)."""
     # A function: Django's log of a hook that failed asks for its __qualname__, which a partial has not.
-    transaction.on_commit(lambda: call(task, *args, queue=queue), robust=True)
+    transaction.on_commit(lambda: call(task, *args), robust=True)

@@ -8,8 +8,8 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 
-# Celery's part of the service's own signer; the package's own __main__; what only makes the package.
-_LEFT_OUT = {"tasks.py", "__main__.py", "pyproject.toml", "hatch_build.py", "README.md", "__pycache__"}
+# The package's own __main__; what only makes the package.
+_LEFT_OUT = {"__main__.py", "pyproject.toml", "hatch_build.py", "README.md", "__pycache__"}
 
 
 class Requirements(MetadataHookInterface):

@@ -29,8 +29,7 @@ PACKAGES = (
     "quorate",
 )
 
-# Package -> the project's packages that it may import. Celery's task module of the service signer is the one
-# part of `signers` that runs inside a process of the site's software, hence its own line.
+# Package -> the project's packages that it may import.
 ALLOWED = {
     "client": set(),
     "mpc": set(),
@@ -112,8 +111,6 @@ def test_pure_packages_do_no_io(package: str) -> None:
 
 def test_the_node_program_needs_no_django() -> None:
     for path in modules("signers"):
-        if path.name == "tasks.py":
-            continue
         used = {name.split(".")[0] for name in imports(path)}
         assert not used & {"django", "celery", "rest_framework"}, path.relative_to(ROOT)
 

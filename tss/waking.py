@@ -3,15 +3,10 @@
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
-from django.conf import settings
-
-from runtime import wakeups, workers
+from runtime import wakeups
 from runtime.prepared import Prepared, Question
 from tss.models import Ceremony, Participant, TssRequest, Voter
-from vaults.models import NodeKind
 
-WAKE_SERVICE_SIGNER = "signers.tasks.wake"
-SERVICE_SIGNER_QUEUE = "service_signer"
 _HOLDERS = Prepared(lambda request: Voter.objects.filter(request=request).values_list("node", "node__kind"))
 _PARTICIPANTS = Prepared(
     lambda ceremony: Participant.objects.filter(ceremony=ceremony).values_list("node", "node__kind", "index")
@@ -40,8 +35,4 @@ def wake_participants(ceremony: Ceremony) -> None:
 
 def wake(nodes: Iterable[tuple[str, str]], letters: Mapping[str, str] = MappingProxyType({})) -> None:
     """Wake these after the commit: id and kind of each. letters: see tss.nodes.letters."""
-    kinds = dict(nodes)
-    wakeups.send({node_id: letters.get(node_id, "") for node_id in kinds})
-    # In production the service signer sleeps until its queue is rung.
-    if settings.QUORATE["SERVICE_SIGNER"] == "celery" and NodeKind.SERVICE in kinds.values():
-        workers.call_after_commit(WAKE_SERVICE_SIGNER, queue=SERVICE_SIGNER_QUEUE)
+    wakeups.send({node_id: letters.get(node_id, "") for node_id, _ in nodes})

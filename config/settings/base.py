@@ -211,8 +211,6 @@ QUORATE: dict[str, Any] = {
     "MIN_SOFTWARE": "0.1.0",
     # "memory" wakes long polls inside one process, "redis" across processes.
     "WAKEUPS": "memory",
-    # "poll": the service signer long-polls like any node; "celery": its queue is rung as well.
-    "SERVICE_SIGNER": "poll",
     # How long an answer of /readyz stands, seconds; and from when on a due job that nobody works on is late.
     "READINESS_S": 1,
     "LATE_JOB_S": 60,

@@ -1,7 +1,7 @@
 """Postgres, Redis, several web and worker processes, HTTPS in front. Refuses the embedded parts.
 
 Environment: SECRET_KEY, DATABASE_URL, REDIS_URL, ALLOWED_HOSTS (comma separated), RESPONSE_SIGNING_KEY (64
-hex); optional SERVICE_SIGNER (poll | celery), METRICS_TOKEN, RELAY_TOKEN, LOG_FORMAT (json | line),
+hex); optional METRICS_TOKEN, RELAY_TOKEN, LOG_FORMAT (json | line),
 WEBHOOK_NETWORKS (CIDR, comma separated: networks that are not public and that webhooks may go to),
 WEBHOOK_PORTS (comma separated), ETHEREUM_NODES (1=https://..., comma separated),
 WEBAUTHN_RP_ID (default: the first name in ALLOWED_HOSTS), WEBAUTHN_ORIGINS
@@ -131,7 +131,6 @@ QUORATE = (QUORATE | _limits | _tokens) | {
     "WEBHOOK_NETWORKS": networks("WEBHOOK_NETWORKS"),
     "WEBHOOK_PORTS": ports("WEBHOOK_PORTS") or QUORATE["WEBHOOK_PORTS"],
     "ETHEREUM_NODES": chains("ETHEREUM_NODES"),
-    "SERVICE_SIGNER": choice("SERVICE_SIGNER", ("celery", "poll"), "celery"),
     "SITE_URL": origin("SITE_URL", text("SITE_URL", f"https://{_site_host}")),
     "MIN_SOFTWARE": _min_software,
     "LETTERS": bool(EMAIL_HOST),

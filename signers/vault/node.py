@@ -310,21 +310,6 @@ class Node:
             return moved
         return urgent.mark_delivered(self.store, self.transport.hand_in(urgent.items())) or moved
 
-    def run_until_idle(self, wait_ms: int = 2_000, patience_s: float = 60.0) -> None:
-        """Exchange until there is nothing to do, or a ceremony has not moved for `patience_s`.
-
-        Raises TransportError.
-        """
-        moved_at = time.monotonic()
-        while True:
-            waiting = bool(self.signing.rounds()) or any(
-                record.state == RUNNING for record in self.store.sessions.listed()
-            )
-            if self.sync_once(wait_ms if waiting else 0):
-                moved_at = time.monotonic()
-            elif not waiting or time.monotonic() - moved_at > patience_s:
-                return
-
     def run(self, pause: Callable[[float], None]) -> None:
         """Exchange for ever; calls that fail are repeated with growing pauses.
 

@@ -10,8 +10,8 @@ from config.celery import app
 from runtime import beat, workers
 from runtime.pulse import Scheduler
 
-# Celery's own, those of the service signer, which is another program, and what each worker sends to itself.
-OTHERS = ("celery.", "signers.", "runtime.pulse.")
+# Celery's own, and what each worker sends to itself.
+OTHERS = ("celery.", "runtime.pulse.")
 
 
 def test_the_schedule_names_every_task_without_an_id() -> None:

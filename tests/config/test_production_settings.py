@@ -126,7 +126,6 @@ def test_letters_need_a_server_and_a_sender(settings_of):
         ("WEBAUTHN_ORIGINS", "https://notquorate.example"),
         ("WEBAUTHN_ORIGINS", "http://quorate.example"),
         ("WEBAUTHN_ORIGINS", "https://quorate.example/account"),
-        ("SERVICE_SIGNER", "rabbit"),
         ("LOG_FORMAT", "pretty"),
         ("EMAIL_SECURITY", "perhaps"),
         ("EMAIL_HOST", "mail.example:587"),
@@ -166,8 +165,6 @@ def test_unsafe_value_is_refused_by_name(name, value, settings_of):
             ["https://quorate.example", "https://quorate.example:8443"],
         ),
         ({"RESPONSE_SIGNING_KEY": f" '{'AB' * 32}' "}, "RESPONSE_SIGNING_KEY", b"\xab" * 32),
-        ({"SERVICE_SIGNER": "Celery"}, "SERVICE_SIGNER", "celery"),
-        ({"SERVICE_SIGNER": '"poll"'}, "SERVICE_SIGNER", "poll"),
         ({"SITE_URL": "https://Quorate.Example/"}, "SITE_URL", "https://quorate.example"),
         ({"ALLOWED_HOSTS": "127.0.0.1,quorate.example"}, "SITE_URL", "https://quorate.example"),
         ({"ROUND_TIMEOUT_S": " 90 "}, "ROUND_TIMEOUT_S", 90),
@@ -197,6 +194,11 @@ def test_a_file_may_end_with_a_line(settings_of, tmp_path, monkeypatch):
     file.write_text("\n")
     with pytest.raises(ImproperlyConfigured, match="DATABASE_URL_FILE names is empty"):
         settings_of(DATABASE_URL="")
+
+
+@pytest.mark.parametrize("way", ["celery", "poll"])
+def test_how_the_service_signer_was_run_is_accepted_and_changes_nothing(settings_of, way):
+    assert settings_of(SERVICE_SIGNER=way)["QUORATE"] == settings_of()["QUORATE"]
 
 
 def test_a_relay_and_the_service_signer_read_their_variables_alike(settings_of, tmp_path):

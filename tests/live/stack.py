@@ -35,8 +35,8 @@ _PATIENCE_S = 60.0
 class Stack:
     """Start with `start()`, end with `stop()`.
 
-    proxied: put a recording proxy before each node; service_database: run the service signer as production
-    does, in a Celery worker on this database; own_postgres: a Postgres of its own, which may be killed;
+    proxied: put a recording proxy before each node; service_database: run the service signer on this
+    database, by the command of 0.1.0; own_postgres: a Postgres of its own, which may be killed;
     in_postgres: holders whose nodes have their store in that one; clocks: of processes, by name, where not
     the machine's; web_processes: of the site; pooler: what the site's processes reach Postgres through;
     settings: limits of config/settings/base.py by name.
@@ -89,7 +89,6 @@ class Stack:
             "WEBAUTHN_RP_ID": "localhost",
             "WEBAUTHN_ORIGINS": f"http://localhost:{self.port}",
             "RESPONSE_SIGNING_KEY": RESPONSE_KEY_SEED,
-            "SERVICE_SIGNER": "poll",
             "WEBHOOK_NETWORKS": "127.0.0.0/8",
             "ETHEREUM_NODES": f"1=http://127.0.0.1:{self.ethereum_port}",
             "DATABASE_URL": pooler.url(self.database_name) if pooler else self.database_url,

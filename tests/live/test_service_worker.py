@@ -1,4 +1,4 @@
-"""The service signer as production runs it: a Celery worker with its own database, key and queue.
+"""The service signer with its own database and key, started by the Celery command of 0.1.0.
 
 The coordinator reaches Postgres through PgBouncer here, from its first migration to the key.
 """
@@ -9,6 +9,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
+import redis
 import urllib3
 
 from tests.live.stack import Stack, with_path
@@ -49,6 +50,8 @@ def test_a_key_with_the_service_signer_in_a_celery_worker(tmp_path: Path, pooler
             assert own.execute("SELECT count(*) FROM share_sets").fetchone() == (1,)
         tables = {row[0] for row in stack.sql("SELECT tablename FROM pg_tables WHERE schemaname = 'public'")}
         assert "share_sets" not in tables
+        with redis.Redis.from_url(stack.redis_url) as broker:
+            assert not broker.exists("service_signer")
     finally:
         stack.stop()
         with psycopg.connect(server, autocommit=True) as connection:

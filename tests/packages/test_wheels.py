@@ -56,7 +56,6 @@ def test_a_node_has_no_part_of_the_site(wheels):
     assert {name.removeprefix("tree/signers/") for name in missing} == {
         *("README.md", "pyproject.toml", "hatch_build.py"),  # make the package
         "__main__.py",  # is the package's own
-        "tasks.py",  # runs in the site's Celery
     }
 
 

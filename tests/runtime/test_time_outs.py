@@ -8,6 +8,7 @@ import psycopg
 import pytest
 from django.db import connection
 from psycopg import sql
+from psycopg.conninfo import conninfo_to_dict
 
 from config.database import one_session, postgres
 from quickstart.processes import python
@@ -34,9 +35,9 @@ def owner():
         run("DROP ROLE {owner}")
 
 
-def limits(url, options=""):
+def limits(url):
     """What a session has that asks for nothing."""
-    with psycopg.connect(url, options=options) as session:
+    with psycopg.connect(url) as session:
         return {name: session.execute(f"SHOW {name}").fetchone()[0] for name in WANTED}
 
 
@@ -71,9 +72,16 @@ def test_migrate_gives_them_to_an_owner_without_other_rights(owner, tmp_path):
     assert limits(owner) == WANTED
 
 
+def test_one_session_tells_libpq_what_the_address_means():
+    found = conninfo_to_dict(
+        one_session(postgres("postgresql://me:a+b#c%20d@%2Frun%2Fpg:7/node?sslmode=allow"))
+    )
+    del found["options"]
+    login = {"user": "me", "password": "a+b#c d"}
+    assert found == {**login, "host": "/run/pg", "port": "7", "dbname": "node", "sslmode": "allow"}
+
+
 def test_one_session_brings_the_limits_and_what_the_address_asks_for():
     """The service signer's database knows no migrations."""
-    settings = one_session(postgres(f"{os.environ['DATABASE_URL']}?options=-c%20lock_timeout%3D7s"))
-    assert "pool" not in settings["OPTIONS"]
-    found = limits(os.environ["DATABASE_URL"], settings["OPTIONS"]["options"])
+    found = limits(one_session(postgres(f"{os.environ['DATABASE_URL']}?options=-c%20lock_timeout%3D7s")))
     assert found == WANTED | {"lock_timeout": "7s"}

@@ -1,17 +1,19 @@
-"""The service's own signer: the same node on Postgres, woken through its Celery task in its own process."""
+"""The service's own signer: the same node on Postgres, in its own process."""
 
 import contextlib
-import json
+import importlib
 import os
 import socket
 import subprocess
+import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import psycopg
 import pytest
+from celery import signals
 from click.testing import CliRunner
 
 from quickstart.processes import python
@@ -94,7 +96,9 @@ def test_a_ceremony_with_a_node_on_postgres_restarted_between_all_rounds(world: 
 @pytest.mark.paired
 def test_the_service_signer_finishes_its_pairs_before_it_rests(world: ServiceWorld) -> None:
     world.finish(approved(world))
-    world.restart("s").run_until_idle(0)
+    node = world.restart("s")
+    while node.sync_once(0):
+        pass
     shares = world.store("s").shares
     (record,) = shares.final()
     assert shares.pairs(record.session_id)
@@ -268,89 +272,101 @@ def test_another_kind_of_address_is_refused(tmp_path: Path) -> None:
     assert caught.value.code == "bad_database_url"
 
 
-def wake(world: ServiceWorld, **settings: str) -> subprocess.CompletedProcess[str]:
-    """Run the Celery task once, in a process with the service signer's own settings."""
+COMMANDS = {
+    "own": ("-m", "quorate", "service-signer", "--loglevel", "INFO"),
+    "celery": ("-m", "celery", "-A", "config", "worker", "--beat", "--queues", "service_signer"),
+}
+
+
+@contextlib.contextmanager
+def started(world: ServiceWorld, command: str, until: str, **settings: str) -> Iterator[list[str]]:
+    """The service signer's process once it has said `until`, and all it says; it ends well by a signal."""
     environment = {
         "PATH": os.environ["PATH"],
         "DJANGO_SETTINGS_MODULE": "config.settings.service_signer",
         "SERVICE_SIGNER_DATABASE_URL": world.url,
         "SERVICE_SIGNER_STATE": str(world.state("s")),
         "SERVICE_SIGNER_KEY_FILE": str(world.state("s") / "key"),
-        "REDIS_URL": os.environ["REDIS_URL"],
         **settings,
     }
-    program = """
-import sys, config, django
-django.setup()
-config.celery_app.loader.import_default_modules()
-assert "signers.tasks.wake" in config.celery_app.tasks, sorted(config.celery_app.tasks)
-config.celery_app.tasks["signers.tasks.wake"].apply(throw=True)
-loaded = {name.split(".")[0] for name in sys.modules}
-assert not loaded & {"vaults", "tss", "webhooks", "audit"}, "the coordinator's code was loaded"
-"""
-    return subprocess.run(
-        python("-c", program),
-        cwd=ROOT,
-        env=environment,
-        capture_output=True,
-        text=True,
-        timeout=60,
-        check=False,
-    )
+    log, said = world.folder / "service.log", list[str]()
+    with log.open("w") as file:
+        process = subprocess.Popen(python(*COMMANDS[command]), cwd=ROOT, env=environment, stderr=file)
+    try:
+        eventually(lambda: until in log.read_text() or process.poll() is not None)
+        assert process.poll() is None, log.read_text()
+        yield said
+        process.terminate()
+        assert process.wait(60) == 0
+        said += log.read_text().splitlines()
+    finally:
+        process.kill()
+        process.wait()
 
 
-def test_the_celery_task_says_that_its_database_is_away(world: ServiceWorld) -> None:
-    """The next ring tries again."""
-    world.url = f"postgresql://me:secret@127.0.0.1:{free_port()}/node"
-    done = wake(world)
-    assert (done.returncode, done.stdout) == (0, "")
-    assert done.stderr.startswith("event=wake_failed code=database_unreachable detail=the node's database")
-    assert done.stderr.count("\n") == 1
-    assert "secret" not in done.stderr
+def eventually(probe: Callable[[], object]) -> None:
+    end = time.monotonic() + 60
+    while not probe():
+        assert time.monotonic() < end
+        time.sleep(0.05)
 
 
-@pytest.mark.story
-def test_the_celery_task_works_until_nothing_is_left(world: ServiceWorld) -> None:
-    request = approved(world)
-    transport = MailboxTransport(world.mailbox, world.node_id("s"))
+@pytest.mark.parametrize("command", COMMANDS)
+def test_it_says_that_its_database_is_away_and_stays(world: ServiceWorld, command: str) -> None:
+    url = f"postgresql://me:secret@127.0.0.1:{free_port()}/node"
+    with started(world, command, "error: ", SERVICE_SIGNER_DATABASE_URL=url) as said:
+        pass
+    assert said[0].startswith("error: database_unreachable: the node's database")
+    assert set(said) == {said[0]}
+    assert "secret" not in said[0]
 
-    def handle(call: Any, body: bytes) -> None:
-        # The other nodes move whenever the service signer calls, each time opened anew: a database connection
-        # belongs to one thread.
-        answer = transport.raw(json.loads(body))
-        for name in ("a", "b"):
-            node = world.reopen(name)
-            node.sync_once(0)
-            node.store.close()
-        reply(answer)(call, body)
 
-    with server(handle) as (url, seen):
-        world.store("s").set_setting("coordinator", url)
-        for name in ("a", "b"):
-            world.nodes[name].store.close()
-        done = wake(world)
-    for name in ("a", "b"):
-        world.reopen(name)
-    assert done.returncode == 0, done.stderr
-    assert seen
-    assert request.state == SUCCEEDED
-    assert world.store("s").shares.final()
-    assert (world.state("s") / "key").read_text().strip() not in done.stderr
+@pytest.fixture
+def service_signer(monkeypatch: pytest.MonkeyPatch) -> Any:
+    """The module, whose settings lead nowhere."""
+    for name in ("STATE", "KEY_FILE"):
+        monkeypatch.setenv(f"SERVICE_SIGNER_{name}", "/nowhere")
+    monkeypatch.setenv("SERVICE_SIGNER_DATABASE_URL", "postgresql://127.0.0.1:1/nothing")
+    monkeypatch.setattr(sys, "argv", sys.argv)  # config.celery sets it when a worker begins
+    return importlib.import_module("quorate.service_signer")
+
+
+def test_it_tries_again_until_it_is_stopped(service_signer: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    ends = [1, 3, 0, 1]
+    monkeypatch.setattr(service_signer, "signer", lambda *_, **__: sys.exit(ends.pop(0)))
+    monkeypatch.setattr(service_signer, "_AGAIN_S", 0)
+    service_signer.run()
+    assert ends == [1]
+
+
+def test_a_fault_ends_the_celery_worker(service_signer: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(service_signer, "signer", lambda *_, **__: 1 / 0)
+    with pytest.raises(SystemExit, match="ZeroDivisionError"):
+        signals.celeryd_init.send(sender="worker")
 
 
 @pytest.mark.story
-def test_the_celery_task_takes_its_key_from_a_program(world: ServiceWorld) -> None:
+@pytest.mark.parametrize("command", COMMANDS)
+def test_it_takes_its_key_from_a_program_and_calls_the_site(world: ServiceWorld, command: str) -> None:
     key = world.state("s") / "key"
     with server(reply(EMPTY)) as (url, seen):
         world.store("s").set_setting("coordinator", url)
-        done = wake(world, SERVICE_SIGNER_KEY_COMMAND="false")
-        assert (done.returncode, bool(seen)) == (0, False)
-        assert "code=key_command_failed" in done.stderr
-        done = wake(world, SERVICE_SIGNER_KEY_FILE="", SERVICE_SIGNER_KEY_COMMAND=f"cat '{key}'")
-    assert done.returncode == 0, done.stderr
-    assert "wake_failed" not in done.stderr
-    assert seen
-    assert key.read_text().strip() not in done.stderr
+        with started(world, command, "error: key_command_failed", SERVICE_SIGNER_KEY_COMMAND="false"):
+            assert not seen
+        by_program = {"SERVICE_SIGNER_KEY_FILE": "", "SERVICE_SIGNER_KEY_COMMAND": f"cat '{key}'"}
+        with started(world, command, "event=started", **by_program) as said:
+            eventually(lambda: seen)
+    assert key.read_text().strip() not in "".join(said)
+
+
+def test_it_loads_nothing_of_the_coordinator(world: ServiceWorld) -> None:
+    with started(world, "celery", "event=started", PYTHONPROFILEIMPORTTIME="1") as said:
+        pass
+    loaded = {
+        line.rpartition("|")[2].strip().split(".")[0] for line in said if line.startswith("import time")
+    }
+    assert "signers" in loaded
+    assert not loaded & {"vaults", "tss", "webhooks", "audit"}
 
 
 def test_a_backup_fills_an_empty_database_again(world: ServiceWorld) -> None:

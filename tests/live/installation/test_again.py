@@ -10,8 +10,6 @@ from tests.live.installation.short_way import command
 @pytest.mark.story
 def test_a_second_run_changes_nothing(machine, printed):
     settings = machine.environment_file.read_bytes()
-    # A service signer is a node like any other.
-    assert b"SERVICE_SIGNER=poll\n" in settings
     codes = re.findall(r"quorate-signer join \S+ (\w+) --start$", printed, re.M)
     assert len(codes) == 3
     rows = machine.manage("audit verify")["rows"]
