@@ -12,7 +12,6 @@ from signers.store.database import Database
 from signers.store.rows import insert
 from wire.canonical import canonical_bytes, parse_json
 from wire.checkpoint import SEEN, Witness, judge
-from wire.limits import MAX_WORDS
 
 # Countersigned checkpoints that are kept: a day, at one a minute. The newest covers all rows before it.
 MAX_KEPT = 1440
@@ -53,21 +52,6 @@ class AuditWords:
             (SELECT sequence FROM audit_words WHERE verdict = ? ORDER BY sequence DESC LIMIT ?)""",
             (SEEN, SEEN, MAX_KEPT),
         )
-
-    def undelivered(self) -> list[Witness]:
-        """What the coordinator has not confirmed, the oldest first, as much as a call may carry."""
-        rows = self._database.rows(
-            "SELECT word FROM audit_words WHERE delivered = 0 ORDER BY sequence LIMIT ?", (MAX_WORDS,)
-        )
-        return [_parse(word) for (word,) in rows]
-
-    def mark_sent(self, words: list[Witness]) -> None:
-        """The coordinator has these or refused them; they are about itself, so it is not asked twice."""
-        for word in words:
-            self._database.execute(
-                "UPDATE audit_words SET delivered = 1 WHERE verdict = ? AND sequence = ?",
-                (word.verdict, word.checkpoint.sequence),
-            )
 
     def forget(self) -> None:
         """Begin anew with whatever checkpoint is shown next: the operator knows why the log went back."""

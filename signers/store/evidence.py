@@ -1,6 +1,5 @@
 """Pairs of signed messages that cannot both be honest, kept for ever for people to show (R22)."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from signers.store.database import Database
@@ -11,6 +10,7 @@ from wire.envelope import Envelope
 # shown different things. FAULT: the second one breaks the protocol by itself; only kept here. SEEN: one
 # message as this node was shown it, twice; whoever was shown another in its slot has the other half.
 EQUIVOCATION, SPLIT_VIEW, FAULT, SEEN = "equivocation", "split_view", "fault", "seen"
+_ORDER = "ORDER BY session_id, round, sender, kind"
 
 
 @dataclass(frozen=True)
@@ -40,22 +40,7 @@ class Evidence:
         insert(self._database, "evidence", {**vars(pair), "delivered": int(kind == FAULT)}, once=True)
 
     def all(self) -> list[EvidencePair]:
-        return self._where("1 = ?", 1)
+        return select(self._database, EvidencePair, f"evidence {_ORDER}")
 
     def of_session(self, session_id: str) -> list[EvidencePair]:
-        return self._where("session_id = ?", session_id)
-
-    def undelivered(self) -> list[EvidencePair]:
-        return self._where("delivered = ?", 0)
-
-    def mark_delivered(self, pairs: Iterable[EvidencePair]) -> None:
-        for each in pairs:
-            self._database.execute(
-                """UPDATE evidence SET delivered = 1
-                WHERE session_id = ? AND kind = ? AND round = ? AND sender = ?""",
-                (each.session_id, each.kind, each.round, each.sender),
-            )
-
-    def _where(self, condition: str, value: str | int) -> list[EvidencePair]:
-        source = f"evidence WHERE {condition} ORDER BY session_id, round, sender, kind"
-        return select(self._database, EvidencePair, source, value)
+        return select(self._database, EvidencePair, f"evidence WHERE session_id = ? {_ORDER}", session_id)

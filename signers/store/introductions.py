@@ -2,7 +2,6 @@
 those that it has heard."""
 
 from signers.store.database import Database, Row
-from signers.store.requests import OPEN
 from signers.store.rows import insert
 from wire.canonical import canonical_bytes, parse_json
 from wire.introduction import Introduction
@@ -40,16 +39,6 @@ class Introductions:
         for node_id, introducer in self._database.rows(sql):
             found.setdefault(node_id, []).append(introducer)
         return found
-
-    def undelivered(self, limit: int) -> list[Introduction]:
-        """Own words for open requests that the coordinator has not got, up to so many."""
-        sql = """SELECT word FROM introductions JOIN requests ON requests.digest = introductions.digest
-            WHERE delivered = 0 AND requests.state = ? ORDER BY introductions.digest, node_id LIMIT ?"""
-        return [_word(row) for row in self._database.rows(sql, (OPEN, limit))]
-
-    def mark_delivered(self, word: Introduction) -> None:
-        sql = "UPDATE introductions SET delivered = 1 WHERE digest = ? AND node_id = ? AND introducer = ?"
-        self._database.execute(sql, (word.digest.hex(), word.node_id, word.introducer))
 
     def deliver_again(self, own_id: str) -> None:
         """The coordinator may have lost what this node said."""

@@ -65,22 +65,11 @@ _TEXTS = ("intent", "manifest", "source_manifest", "policy", "new_policy")
 _NO_PROOFS: dict[str, list[str]] = {"certificates": [], "decrees": []}
 
 
-@dataclass(frozen=True)
-class Refused:
-    """A refusal to report: digest (hex), code, message."""
-
-    digest: str
-    code: str
-    message: str
-
-
 class Requests:
     """Requests and decisions of one node."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
-        # Own decisions that the coordinator has, and of which this is not written down yet.
-        self._delivered: dict[tuple[str, str], Approval] = {}
         # No less than the text that the open requests take, while the database has this revision.
         self._at_most = 0
         self._revision: object = None
@@ -198,32 +187,6 @@ class Requests:
         if self._database.execute(sql, (OPEN, digest, OPEN)):
             self._revision = None
 
-    def deliver_again(self) -> None:
-        """Hand in once more what was said about open requests, but no approval of what is refused now, and no
-        refusal of one that this node took part in after all."""
-        self.note_delivered()
-        self._database.execute(
-            """UPDATE decisions SET delivered = 0 WHERE origin <> ? AND digest IN (SELECT digest
-            FROM requests WHERE state = ? AND (verdict <> ? OR decisions.decision <> ?))""",
-            (PEER, OPEN, REFUSED, APPROVE),
-        )
-        self._database.execute(
-            "UPDATE requests SET refusal_sent = 0 WHERE state = ? AND verdict = ? AND attempt = 0",
-            (OPEN, REFUSED),
-        )
-
-    # refusals to report
-
-    def unsent_refusals(self) -> list[Refused]:
-        source = "requests WHERE verdict = ? AND refusal_sent = 0 AND state = ? ORDER BY received_at"
-        return select(self._database, Refused, source, REFUSED, OPEN)
-
-    def mark_refusal_sent(self, refused: Refused) -> None:
-        self._database.execute(
-            "UPDATE requests SET refusal_sent = 1 WHERE digest = ? AND code = ?",
-            (refused.digest, refused.code),
-        )
-
     # decisions
 
     def add_decision(self, approval: Approval, origin: str) -> bool:
@@ -274,26 +237,6 @@ class Requests:
         """Somebody else stands by what a rule decided."""
         sql = "UPDATE decisions SET origin = ? WHERE digest = ? AND node_id = ? AND origin = ?"
         self._database.execute(sql, (origin, digest, node_id, RULE))
-
-    def undelivered_decisions(self) -> list[Approval]:
-        """Own decisions about open requests that the coordinator has not confirmed."""
-        source = f"decisions WHERE origin <> ? AND delivered = 0 AND {IS_OPEN} ORDER BY digest"
-        rows = self._database.rows(f"SELECT approval FROM {source}", (PEER,))  # noqa: S608
-        found = [_approval(text) for (text,) in rows]
-        return [each for each in found if (each.digest.hex(), each.decision) not in self._delivered]
-
-    def mark_delivered(self, approval: Approval) -> None:
-        """The coordinator has it. Forgotten in a crash before `note_delivered`, it is only said again."""
-        self._delivered[approval.digest.hex(), approval.decision] = approval
-
-    def note_delivered(self) -> None:
-        """Write down what was marked, with what else is written."""
-        while self._delivered:
-            (digest, decision), approval = self._delivered.popitem()
-            self._database.execute(
-                "UPDATE decisions SET delivered = 1 WHERE digest = ? AND node_id = ? AND decision = ?",
-                (digest, approval.node_id, decision),
-            )
 
 
 @lru_cache(maxsize=256)

@@ -196,6 +196,11 @@ _PENDING_PAIRS = (
     "ALTER TABLE share_pairs ADD COLUMN pending BLOB",
     "CREATE INDEX share_pairs_pending ON share_pairs (session_id) WHERE pending IS NOT NULL",
 )
+# Each call asks what is still to be delivered (unsent.py).
+_BY_DELIVERY = (
+    "CREATE INDEX evidence_by_delivery ON evidence (delivered)",
+    "CREATE INDEX audit_words_by_delivery ON audit_words (delivered)",
+)
 STEPS = (
     Step("0.1.0", _RELEASED, only_adds=True),
     Step("0.2.0", (_HISTORY,), only_adds=True),
@@ -205,6 +210,7 @@ STEPS = (
     Step("0.2.0", (_FREEZES,), only_adds=True),
     Step("0.2.0", _PAYMENTS, only_adds=True),
     Step("0.2.0", (_INTRODUCTIONS,), only_adds=True),
+    Step("0.2.0", _BY_DELIVERY, only_adds=True),
     Step("0.2.0", _PENDING_PAIRS, only_adds=True),
 )
 

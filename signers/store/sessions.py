@@ -39,17 +39,6 @@ class SessionRecord:
     compute_us: int = 0
 
 
-@dataclass(frozen=True)
-class OutgoingMessage:
-    """An envelope to deliver and the slot that names it."""
-
-    session_id: str
-    type: int
-    round: int
-    recipient: int
-    envelope: bytes = field(repr=False)
-
-
 class Sessions:
     """The sessions of one node. Callers group writes in one database transaction."""
 
@@ -135,33 +124,12 @@ class Sessions:
     # messages
 
     def queue(self, session_id: str, envelope: Envelope) -> None:
-        message = OutgoingMessage(
-            session_id, envelope.type, envelope.round, envelope.recipient, envelope.encode()
-        )
-        insert(self._database, "outgoing", vars(message))
+        slot = {"type": envelope.type, "round": envelope.round, "recipient": envelope.recipient}
+        insert(self._database, "outgoing", {"session_id": session_id, **slot, "envelope": envelope.encode()})
 
     def withdraw(self, session_id: str) -> None:
         """Forget what has not been delivered."""
         self._database.execute("DELETE FROM outgoing WHERE session_id = ? AND delivered = 0", (session_id,))
-
-    def undelivered(self) -> list[OutgoingMessage]:
-        """Envelopes that the coordinator has not confirmed, the oldest round first."""
-        rows = self._database.rows(
-            """SELECT outgoing.session_id, type, outgoing.round, recipient, envelope FROM outgoing
-            JOIN sessions ON sessions.session_id = outgoing.session_id
-            WHERE delivered = 0 AND sessions.state <> ?
-            ORDER BY outgoing.session_id, outgoing.round, type, recipient""",
-            (CLOSED,),
-        )
-        return [OutgoingMessage(*row) for row in rows]
-
-    def mark_delivered(self, messages: Iterable[OutgoingMessage]) -> None:
-        for message in messages:
-            self._database.execute(
-                """UPDATE outgoing SET delivered = 1
-                WHERE session_id = ? AND type = ? AND round = ? AND recipient = ?""",
-                (message.session_id, message.type, message.round, message.recipient),
-            )
 
     def keep_incoming(self, session_id: str, envelopes: Iterable[Envelope]) -> None:
         """What was processed, so that a second different message in a slot is evidence (R22)."""

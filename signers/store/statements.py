@@ -1,7 +1,5 @@
 """What this node and others have signed about share sets outside of a ceremony (R26, R28)."""
 
-from collections.abc import Iterable
-
 from signers.store.database import Database
 from signers.store.rows import insert
 from wire.canonical import canonical_bytes, parse_json
@@ -40,16 +38,3 @@ class Statements:
         )
         found = [SetStatement.from_json(parse_json(row[0].encode())) for row in rows]
         return sorted(found, key=lambda each: (-each.epoch, -each.time, each.node_id))
-
-    def undelivered(self) -> list[SetStatement]:
-        rows = self._database.rows(
-            "SELECT statement FROM statements WHERE delivered = 0 ORDER BY session_id, state"
-        )
-        return [SetStatement.from_json(parse_json(row[0].encode())) for row in rows]
-
-    def mark_delivered(self, statements: Iterable[SetStatement]) -> None:
-        for each in statements:
-            self._database.execute(
-                "UPDATE statements SET delivered = 1 WHERE session_id = ? AND node_id = ? AND state = ?",
-                (each.session_id.hex(), each.node_id, each.state),
-            )

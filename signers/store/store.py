@@ -31,6 +31,7 @@ from signers.store.shares import Shares
 from signers.store.slots import Slots
 from signers.store.statements import Statements
 from signers.store.told import Letters
+from signers.store.unsent import Unsent
 from wire.canonical import canonical_bytes, parse_json
 from wire.identity import HolderCard
 from wire.policy import MAX_GRACE_MS
@@ -79,6 +80,7 @@ class Store:
         self.freezes = Freezes(database)
         self.payments = Payments(database)
         self.introductions = Introductions(database)
+        self.unsent = Unsent(database)
         self._high_water = self._written = int(self.setting(HIGH_WATER) or 0)
 
     def close(self) -> None:

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from signers.store.database import Database
-from signers.store.requests import ASK, OPEN, PEER, RULE, Refused, RequestRecord
+from signers.store.requests import ASK, OPEN, PEER, RULE, RequestRecord
 from signers.store.rows import insert, select
 
 # Of 1,000,000 codes, for one request.
@@ -69,19 +69,6 @@ class Letters:
     def answer(self, digest: str, text: str) -> None:
         """What the coordinator is to show of the last code."""
         self._database.execute("UPDATE letters SET answer = ?, answered = 0 WHERE digest = ?", (text, digest))
-
-    def unanswered(self) -> list[Refused]:
-        """As refusals, though the request still waits for its holder."""
-        rows = self._database.rows(
-            """SELECT letters.digest, answer FROM letters JOIN requests ON requests.digest = letters.digest
-            WHERE answered = 0 AND state = ? ORDER BY letters.digest""",
-            (OPEN,),
-        )
-        return [Refused(digest, WRONG_CODE, answer) for digest, answer in rows]
-
-    def mark_answered(self, refused: Refused) -> None:
-        sql = "UPDATE letters SET answered = 1 WHERE digest = ? AND answer = ?"
-        self._database.execute(sql, (refused.digest, refused.message))
 
     def _begin(self, digest: str) -> None:
         insert(self._database, "letters", vars(Letter(digest)), once=True)

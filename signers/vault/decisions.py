@@ -27,6 +27,7 @@ from signers.store.requests import (
     RequestRecord,
 )
 from signers.store.store import Store
+from signers.store.unsent import REFUSAL
 from signers.vault.introducing import Introducing
 from signers.vault.runner import Runner
 from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
@@ -165,7 +166,7 @@ class Decisions:
             if not comes_back and known.verdict != NOTICE:
                 said = f"this request has ended ({known.state}) and is shown as open again: make a new one"
                 self._store.requests.refuse(known.digest, ENDED, said)
-            self._store.requests.deliver_again()
+            self._store.unsent.again()
 
     def refuse(self, digest: str, refusal: Refusal) -> None:
         """Take no part in a ceremony that should start, and say so."""
@@ -185,7 +186,7 @@ class Decisions:
         if not self._store.requests.any_refused():
             return
         # The coordinator hears of a refusal before that is taken back, or it would start the request again.
-        unsaid = {each.digest for each in self._store.requests.unsent_refusals()}
+        unsaid = {each.key[0] for each in self._store.unsent.of(REFUSAL)}
         for record in self._store.requests.all():
             if record.verdict != REFUSED or not record.manifest or record.attempt or record.code == ENDED:
                 continue

@@ -78,7 +78,7 @@ class HandingBack:
     def _deliver_again(self) -> None:
         """What the site had confirmed it may have lost too; the same once more changes nothing there."""
         with self._store.database.transaction():
-            self._store.requests.deliver_again()
+            self._store.unsent.again()
             self._store.introductions.deliver_again(self._store.card().node_id)
             self._store.set_setting(CARD_DELIVERED, "")
 

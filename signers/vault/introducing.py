@@ -17,6 +17,7 @@ from signers.errors import plain
 from signers.store.identity import Identity
 from signers.store.sealing import DataKey
 from signers.store.store import Store
+from signers.store.unsent import INTRODUCTION
 from wire.intent import Intent
 from wire.introduction import Introduction
 from wire.limits import MAX_INTRODUCTIONS
@@ -61,21 +62,20 @@ class Introducing:
 
         A site that cannot do this is no reason not to call it: it is asked again later.
         """
-        unsaid = self._store.introductions.undelivered(MAX_INTRODUCTIONS)
+        unsaid = self._store.unsent.of(INTRODUCTION)[:MAX_INTRODUCTIONS]
         removed = self._store.pins.removed() if unsaid else ()
-        own = [word for word in unsaid if word.node_id not in removed]
+        own = [each for each in unsaid if each.key[1] not in removed]
         refused = self._store.requests.refused_as(UNPINNED)
         waiting = [digest for digest, vault_id in refused if policy.lets_introduce(vault_id)]
         if not (own or waiting) or time.monotonic() - self._failed_at < _PAUSE_S:
             return False
         try:
-            heard = transport.introduce(own, waiting)
+            heard = transport.introduce([Introduction.parse(each.body[0].encode()) for each in own], waiting)
         except TransportError as error:
             self._failed_at = time.monotonic()
             log.warning("event=not_introduced code=%s detail=%s", error.code, plain(error.message))
             return False
-        for word in own:
-            self._store.introductions.mark_delivered(word)
+        self._store.unsent.taken(own)
         # Each of them, not only up to the first.
         return sum(self._hear(word) for word in heard if word.digest.hex() in waiting) > 0
 

@@ -28,7 +28,7 @@ from signers.vault.following import Following
 from signers.vault.handing_back import HandingBack
 from signers.vault.introducing import Introducing
 from signers.vault.listening import Listening
-from signers.vault.outbox import CARD_DELIVERED, Outbox, undelivered_card
+from signers.vault.outbox import CARD_DELIVERED, Outbox
 from signers.vault.runner import Runner
 from signers.vault.signing import Signing
 from signers.vault.telling import Telling
@@ -245,11 +245,10 @@ class Node:
     def deliver(self) -> None:
         """Send what the operator decided or changed, and nothing else: the running node does the rest. Raises
         TransportError."""
-        decisions = tuple(self.store.requests.undelivered_decisions())
-        outbox = Outbox(decisions=decisions, cards=undelivered_card(self.store))
+        outbox = Outbox.of_operator(self.store)
         answer = self.transport.sync(outbox.body(self.store), 0)
         outbox.mark_delivered(self.store, answer)
-        self.store.requests.note_delivered()
+        self.store.unsent.note()
         refused = [error for error in answer.errors if error.item.startswith(("decisions[", "cards["))]
         if refused:
             raise TransportError(refused[0].code, refused[0].message)
@@ -279,7 +278,7 @@ class Node:
             wait_ms = min(wait_ms, _SHORT_POLL_MS)
         answer = self.transport.sync(outbox.body(self.store), wait_ms)
         taken = outbox.mark_delivered(self.store, answer)
-        self.store.requests.note_delivered()
+        self.store.unsent.note()
         # Read again: the operator may have tightened the rules during the long poll.
         moved = self._process(answer, self._current_policy()) or taken or heard
         return moved or (not self.busy and self.signing.pairing.finish_one())
@@ -306,7 +305,7 @@ class Node:
             outbox = Outbox.collect(self.store, self.signing)
         urgent = outbox.urgent
         self.has_more = outbox != urgent
-        if not urgent.decisions and not urgent.messages:
+        if not urgent.lists:
             return moved
         return urgent.mark_delivered(self.store, self.transport.hand_in(urgent.items())) or moved
 
@@ -376,7 +375,7 @@ class Node:
             while some := list(islice(found, _TOGETHER)):
                 # Each commit waits for the disk.
                 with self.signing.written():
-                    self.store.requests.note_delivered()
+                    self.store.unsent.note()
                     moved = sum(self._take_part(each, policy, again=again) for each in some) > 0 or moved
         return moved
 

@@ -32,8 +32,8 @@ from signers.store.kept import Kept
 from signers.store.outcome import open_share
 from signers.store.requests import SUCCEEDED
 from signers.store.sealing import DataKey
-from signers.store.sessions import OutgoingMessage
 from signers.store.store import Store
+from signers.store.unsent import MESSAGE, Item
 from signers.vault.inbox import Equivocation, open_abort, open_round
 from signers.vault.pairing import Pairing
 from signers.vault.runner import DEADLINE_MS
@@ -68,7 +68,7 @@ class _Session:
     index: int
     started_at: int
     machine: SigningMachine | None = field(default=None, repr=False)
-    outgoing: list[OutgoingMessage] = field(default_factory=list)
+    outgoing: list[Item] = field(default_factory=list)
 
     @property
     def rounds(self) -> tuple[Delivery, ...]:
@@ -151,7 +151,7 @@ class Signing:
     def prepared(self, digest: str) -> list[bytes]:
         """The first messages that go with the approval of this request."""
         sessions = self._early.get(digest, {}).values()
-        return [message.envelope for session in sessions for message in session.outgoing]
+        return [message.body[0] for session in sessions for message in session.outgoing]
 
     def forget_prepared(self, digest: str) -> None:
         """Nothing begins with what was said with the approval."""
@@ -321,22 +321,22 @@ class Signing:
             recipient=recipient,
             body=body,
         )
-        session.outgoing.append(OutgoingMessage(session_id, type, round, recipient, envelope.encode()))
+        session.outgoing.append(Item(MESSAGE, (session_id, type, round, recipient), (envelope.encode(),)))
 
     # delivery
 
-    def undelivered(self) -> list[OutgoingMessage]:
+    def undelivered(self) -> list[Item]:
         return [message for session in self._sessions.values() for message in session.outgoing]
 
-    def mark_delivered(self, messages: Iterable[OutgoingMessage]) -> list[OutgoingMessage]:
-        """Forget these messages; returns those that are none of any session here."""
+    def mark_delivered(self, items: Iterable[Item]) -> list[Item]:
+        """Forget these; returns those that are no messages of any session here."""
         others = []
-        for message in messages:
-            session = self._sessions.get(message.session_id)
+        for item in items:
+            session = self._sessions.get(item.key[0]) if item.kind is MESSAGE else None
             if session is None:
-                others.append(message)
-            elif message in session.outgoing:
-                session.outgoing.remove(message)
+                others.append(item)
+            elif item in session.outgoing:
+                session.outgoing.remove(item)
         return others
 
     # ends

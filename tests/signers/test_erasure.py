@@ -16,6 +16,7 @@ from signers.store.outcome import open_share
 from signers.store.private_keys import import_name
 from signers.store.set_rules import ERASED, FINAL
 from signers.store.shares import Shares
+from signers.store.unsent import STATEMENT
 from signers.vault import transfers
 from tests.signers.builders import vault_policy
 from tests.signers.ceremonies import Answers, until_round
@@ -229,7 +230,7 @@ def test_r28_a_crash_while_erasing_loses_neither_share_nor_statement(keyed: Worl
     assert killer.happened
     keyed.restart("a")
     assert states(keyed, "a", epoch=1) == [FINAL]
-    assert keyed.store("a").statements.undelivered() == []
+    assert keyed.store("a").unsent.of(STATEMENT) == []
     keyed.finish(request)
     keyed.sync()
     assert states(keyed, "a", epoch=1) == [ERASED]

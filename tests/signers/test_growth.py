@@ -4,9 +4,11 @@ from dataclasses import replace
 
 import pytest
 
+from signers.store.evidence import EvidencePair
 from signers.store.requests import ASK, RequestRecord
 from signers.store.rows import insert
 from signers.store.store import Store
+from signers.store.told import Letter
 from signers.vault import decisions
 from signers.vault.node import open_store
 from tests.signers.mailbox import SUCCEEDED
@@ -26,12 +28,17 @@ def give_a_past(store: Store) -> None:
         for number in range(PAST):
             digest = f"{number:064x}"
             store.requests.save(replace(RECORD, digest=digest, state="Succeeded"))
-            said = {"digest": digest, "node_id": own, "decision": "approve"}
+            about = {"digest": digest, "node_id": own}
+            said = {**about, "decision": "approve"}
             paid = {"position": 0, "vault_id": "other", "time": now, "slots": "[]", "paid": "[]"}
             for table, row in {
                 "decisions": {**said, "approval": "", "origin": "rule", "delivered": 1},
                 "passkey_votes": {**said, "vote": "", "code": ""},
                 "payments": {"digest": digest, **paid},
+                "letters": vars(Letter(digest)),
+                "introductions": {**about, "introducer": own, "word": "", "delivered": 1},
+                "audit_words": {"verdict": "old", "sequence": number, "word": "", "delivered": 1},
+                "evidence": {**vars(EvidencePair(digest, "seen", 0, 1, b"", b"")), "delivered": 1},
                 "slots": {"slot": digest, "digest": digest},
             }.items():
                 insert(store.database, table, row)
@@ -47,6 +54,8 @@ def test_a_payment_costs_no_more_after_thousands(keyed: World) -> None:
     def cost(nonce: int) -> int:
         steps.clear()
         settle(keyed, request := pay(keyed, 1, nonce))
+        # As after a call that failed.
+        keyed.store("a").unsent.again()
         keyed.sync("a")
         assert request.state == SUCCEEDED
         return len(steps)

@@ -7,12 +7,16 @@ import pytest
 
 from signers.coordinator.answers import Answer, News, PresentedRequest, RoundMessages
 from signers.store.database import SqliteDatabase
+from signers.store.evidence import SEEN
 from signers.store.requests import ASK, REFUSED, RequestRecord
+from signers.store.unsent import DECISION
+from signers.vault import outbox
 from signers.vault.node import Node
 from signers.vault.outbox import Outbox
 from tests.signers.mailbox import SUCCEEDED, MailboxTransport, Request
 from tests.signers.test_signing import TEXT, settle
 from tests.signers.world import World
+from wire.envelope import Envelope
 
 
 class Ears(MailboxTransport):
@@ -118,7 +122,34 @@ def test_what_was_delivered_is_said_once_and_again_only_after_a_crash(keyed: Wor
     node.hear([])
     node.hear([])
     assert len(calls) == before + 1
-    again = keyed.restart("a").store.requests
-    assert [each.digest.hex() for each in again.undelivered_decisions()] == [request.digest]
+    again = keyed.restart("a").store.unsent
+    assert [each.key[0] for each in again.of(DECISION)] == [request.digest]
     keyed.sync("a")
-    assert keyed.restart("a").store.requests.undelivered_decisions() == []
+    assert keyed.restart("a").store.unsent.of(DECISION) == []
+
+
+def test_one_message_goes_however_large_and_evidence_only_where_there_is_room(
+    keyed: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = listening(keyed, "a")
+    requests = [keyed.ask.sign(TEXT) for _ in range(2)]
+    for name in "ab":
+        keyed.sync(name)
+        for request in requests:
+            keyed.nodes[name].approve(record_of(keyed.nodes[name], request))
+        keyed.nodes[name].deliver()
+    keyed.sync("a")
+    said = node.signing.undelivered()
+    assert len(said) == 2
+    first = Envelope.parse(*said[0].body)
+    node.store.evidence.keep(said[0].key[0], SEEN, first, first)
+
+    def carried(room: int) -> tuple[dict[str, int], bool]:
+        monkeypatch.setattr(outbox, "MAX_CALL_BYTES", room)
+        call = Outbox.collect(node.store, node.signing)
+        return {name: len(items) for name, items in call.lists.items()}, call.more
+
+    size = len(first.encode())
+    assert carried(1) == ({"messages": 1}, True)
+    assert carried(4 * size - 1) == ({"messages": 2}, False)
+    assert carried(4 * size) == ({"messages": 2, "evidence": 1}, False)

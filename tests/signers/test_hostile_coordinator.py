@@ -17,6 +17,7 @@ from signers.errors import NodeError, Refusal, plain
 from signers.store.identity import Identity
 from signers.store.sessions import WAITING
 from signers.store.shares import ACTIVATED
+from signers.store.unsent import MESSAGE
 from signers.vault.ceremonies import Ceremony
 from signers.vault.hello import HelloRound
 from signers.vault.node import Node
@@ -172,7 +173,7 @@ def test_r13_a_reject_ends_a_running_ceremony_at_once(world: World, round: int) 
     assert record is not None
     world.nodes["a"].reject(record, "stop")
     # What it signed and did not send yet stays here; only the ABORT goes out.
-    assert [each.type for each in world.store("a").sessions.undelivered()] == [ABORT]
+    assert [Envelope.parse(*each.body).type for each in world.store("a").unsent.of(MESSAGE)] == [ABORT]
     run_out(world, request)
     assert (request.ceremony.state, request.ceremony.reason) == (FAILED, "rejected")
     assert aborted(world) == "rejected"

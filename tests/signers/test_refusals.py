@@ -10,6 +10,7 @@ import pytest
 
 from signers.errors import NodeError, Refusal
 from signers.store.pins import Pin
+from signers.store.unsent import DECISION, REFUSAL
 from signers.vault import decisions
 from tests.signers.builders import vault_policy
 from tests.signers.mailbox import SUCCEEDED, Request
@@ -227,10 +228,10 @@ def test_what_the_operator_has_put_right_is_no_refusal_any_more(world: World) ->
     node.store.pins.remove(card.node_id)
     request = world.open_request()
     node.decisions.consider(world.mailbox.shown(request), node.policy())
-    assert [each.code for each in node.store.requests.unsent_refusals()] == ["unpinned_node"]
+    assert [each.key[1] for each in node.store.unsent.of(REFUSAL)] == ["unpinned_node"]
     world.pin("a", card, "b")
     node.approve(node.store.requests.all()[0])
-    assert node.store.requests.unsent_refusals() == []
+    assert node.store.unsent.of(REFUSAL) == []
     assert [(each.verdict, each.code) for each in node.store.requests.all()] == [("ask", "")]
     # So it is with what was approved, and then hindered the start.
     node.store.pins.remove(card.node_id)
@@ -396,12 +397,11 @@ def test_r13_what_has_ended_for_good_does_not_begin_anew(world: World) -> None:
 
     def shown_again(state: str) -> tuple[str, str, int]:
         """After this end: verdict, code, and how many decisions are handed in once more."""
-        for each in requests.undelivered_decisions():
-            requests.mark_delivered(each)
+        node.store.unsent.taken(node.store.unsent.of(DECISION))
         requests.close(request.digest, state)
         assert not node.decisions.consider(shown, node.policy())
         (record,) = requests.all()
-        return record.verdict, record.code, len(requests.undelivered_decisions())
+        return record.verdict, record.code, len(node.store.unsent.of(DECISION))
 
     assert shown_again("open") == ("ask", "", 0)
     # A retry opens it again; and what this node can prove it gives back to a site that has lost it.

@@ -12,6 +12,7 @@ import pytest
 from signers.store.database import SqliteDatabase, open_database
 from signers.store.set_rules import ERASED
 from signers.store.store import Store
+from signers.store.unsent import MESSAGE
 from signers.vault.node import Node
 from tests.signers.mailbox import OPEN, SUCCEEDED, MailboxTransport, Request
 from tests.signers.world import SECRET, World
@@ -73,7 +74,7 @@ def with_killer(world: World, name: str, deadly: Callable[[Mortal], bool], *, be
     killer = Mortal(database, deadly, before=before)
     parts = (store.pins, store.anchors, store.requests, store.sessions, store.shares, store.statements)
     store.database = killer
-    for part in (*parts, store.evidence):
+    for part in (*parts, store.evidence, store.unsent):
         part._database = killer
     transport = MailboxTransport(world.mailbox, store.sealed_identity()[0])
     world.nodes[name] = Node.unlock(store, SECRET, world.state(name), transport)
@@ -250,9 +251,9 @@ def test_r23_a_restarted_node_sends_the_same_bytes(world: World) -> None:
     for _ in range(12):
         for name in world.names:
             node = world.nodes[name]
-            for message in node.store.sessions.undelivered():
-                slot = (name, message.type, message.round)
-                sent.setdefault(slot, set()).add(message.envelope)
+            for message in node.store.unsent.of(MESSAGE):
+                _, type, round, _ = message.key
+                sent.setdefault((name, type, round), set()).add(*message.body)
             node.sync_once(0)
             # What the call delivered is not known to be delivered: the answer got lost with the process.
             node.store.database.execute("UPDATE outgoing SET delivered = 0")

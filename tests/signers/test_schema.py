@@ -14,10 +14,22 @@ from signers.store.database import Database, open_database
 from signers.store.introductions import Introductions
 from signers.store.payments import DAY_MS, Payment, Payments
 from signers.store.schema import STEPS, Step, bring_forward
+from signers.store.unsent import (
+    ANSWER,
+    AUDIT_WORD,
+    DECISION,
+    EVIDENCE,
+    INTRODUCTION,
+    MESSAGE,
+    REFUSAL,
+    STATEMENT,
+    Unsent,
+)
 from tests.services.databases import own_database
 from tests.signers.test_cli import run
 from tests.wire.builders import card, introduction
 from wire.effects.effect import Asset
+from wire.introduction import Introduction
 
 FIRST = Step("0.1.0", ("CREATE TABLE things (name TEXT)", "INSERT INTO things VALUES ('kept')"), True)
 ADDING = Step("0.8.0", ("CREATE TABLE more (name TEXT)",), True)
@@ -72,21 +84,52 @@ def test_r5_introductions_outlive_their_request_only_where_the_node_had_a_part_i
     digest = word.digest.hex()
     assert (kept.keep(word, delivered=False), kept.keep(word)) == (True, False)
     assert kept.of(digest) == [word]
+    unsent = Unsent(database)
+
+    def waiting() -> list[Introduction]:
+        return [Introduction.parse(each.body[0].encode()) for each in unsent.of(INTRODUCTION)]
+
     # No such request is open.
-    assert kept.undelivered(9) == []
+    assert waiting() == []
     texts = ("request", "vault", "group", *[""] * 6, "ask", "", "")
     marks = ", ".join("?" * 18)
     database.execute(f"INSERT INTO requests VALUES ({marks})", (digest, *texts, 0, "open", 0, "", 1))  # noqa: S608
-    assert kept.undelivered(9) == [word]
-    kept.mark_delivered(word)
-    assert kept.undelivered(9) == []
+    assert waiting() == [word]
+    unsent.taken(unsent.of(INTRODUCTION))
+    assert waiting() == []
     kept.deliver_again(word.introducer)
-    assert kept.undelivered(9) == [word]
+    assert waiting() == [word]
     kept.forget(digest)
     assert kept.all() == {word.node_id: [word.introducer]}
     database.execute("DELETE FROM requests")
     kept.forget(digest)
     assert kept.all() == {}
+
+
+def test_what_waits_for_delivery_is_marked_where_the_released_version_looks(database: Database) -> None:
+    """So it is delivered by whichever of the two runs next."""
+    bring_forward(database, STEPS[:1])
+    for row in (
+        "requests VALUES ('d', " + "'', " * 9 + "'refused', 'code', 'why', 0, 'open', 0, '', 1)",
+        "decisions VALUES ('d', 'n', 'reject', '{}', 'operator', 0)",
+        "sessions VALUES ('s', 'd', 'v', 1, '', 'running', 0, NULL, 1, '', '', 0)",
+        "outgoing VALUES ('s', 1, 0, 0, 'envelope', 0)",
+        "statements VALUES ('s', 'n', 'abandoned', 'g', '{}', 0)",
+        "evidence VALUES ('s', 'seen', 0, 2, 'first', 'second', 0)",
+        "audit_words VALUES ('seen', 7, '{}', 0)",
+    ):
+        database.execute(f"INSERT INTO {row}")
+    bring_forward(database)
+    unsent, kinds = Unsent(database), (REFUSAL, DECISION, MESSAGE, STATEMENT, EVIDENCE, AUDIT_WORD)
+    waiting = unsent.among((*kinds, ANSWER))
+    assert tuple(each.kind for each in waiting) == kinds
+    unsent.taken(waiting)
+    assert Unsent(database).among(kinds) == []
+    assert database.rows("SELECT refusal_sent FROM requests") == [(1,)]
+    for table in ("decisions", "outgoing", "statements", "evidence", "audit_words"):
+        assert database.rows(f"SELECT delivered FROM {table}") == [(1,)]  # noqa: S608
+    unsent.again()
+    assert [each.kind for each in unsent.among(kinds)] == [REFUSAL, DECISION]
 
 
 def test_a_step_that_breaks_off_is_taken_again_as_a_whole(database: Database) -> None:

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from signers.store.set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED
+from signers.store.unsent import STATEMENT
 from tests.signers.ceremonies import Answers, on_round, resigned, run_out, until_round
 from tests.signers.mailbox import FAILED, SUCCEEDED, Request
 from tests.signers.world import GROUP, VAULT, World
@@ -222,7 +223,7 @@ def test_r13_rejecting_after_activated_comes_too_late(world: World) -> None:
     assert record is not None
     world.nodes["a"].reject(record, "stop")
     assert states(world, "a") == [ACTIVATED]
-    assert world.store("a").statements.undelivered() == []
+    assert world.store("a").unsent.of(STATEMENT) == []
     world.mailbox.tamper = None
     for _ in range(4):
         world.sync()

@@ -98,8 +98,8 @@ def test_what_does_not_fit_into_a_call_is_in_the_next(keyed: World, monkeypatch:
         keyed.approve(request, "a", "b")
     keyed.sync("a", "b")
     node, carried = keyed.nodes["a"], []
-    while (call := outbox.Outbox.collect(node.store, node.signing)).messages:
-        carried.append((len(call.messages), call.more))
+    while "messages" in (call := outbox.Outbox.collect(node.store, node.signing)).lists:
+        carried.append((len(call.lists["messages"]), call.more))
         node.sync_once(0)
     assert carried[0] == (1, True)
     assert {size for size, _ in carried} == {1}

@@ -10,6 +10,7 @@ import pytest
 
 from benchmarks.sign_throughput import verify
 from mpc.signing import EARLY
+from signers.store.unsent import REFUSAL
 from signers.vault import signing as node_signing
 from signers.vault.node import Node
 from tests.signers.world import ASK_POLICY
@@ -206,7 +207,7 @@ def refused(post: Post, name: str, letter: Letter) -> str:
     before = len(said(node))
     node.hear([news(json.dumps(letter))])
     assert len(said(node)) == before
-    return next((each.code for each in node.store.requests.unsent_refusals()), "")
+    return next((each.key[1] for each in node.store.unsent.of(REFUSAL)), "")
 
 
 def other_signers(request: TssRequest, letter: Letter, signers: tuple[str, ...], attempt: int) -> Letter:

@@ -7,6 +7,7 @@ import pytest
 
 from signers.store.identity import Identity
 from signers.store.requests import REFUSED
+from signers.store.unsent import INTRODUCTION
 from signers.vault.node import Node
 from tests.signers.world import DEMO_POLICY
 from tests.tss.real_nodes import RealSite
@@ -58,7 +59,7 @@ def test_r5_two_people_compare_and_the_third_need_not(db: None, template: Path, 
     # A pin that is taken back at once is not spoken of.
     site.pin("Bob", "Dave")
     bob.decisions.review(bob.policy())
-    assert len(bob.store.introductions.undelivered(9)) == 1
+    assert len(bob.store.unsent.of(INTRODUCTION)) == 1
     bob.store.pins.remove(dave.identity.node_id)
     bob.sync_once(0)
     assert Introduction.objects.count() == 1

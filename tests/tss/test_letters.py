@@ -2,6 +2,7 @@
 
 import pytest
 
+from signers.store.unsent import REFUSAL
 from tests.tss.posting import Post, batch, news
 from tss.models import TssRequest
 
@@ -32,7 +33,7 @@ def test_letters_that_come_late_change_nothing(post: Post) -> None:
         node.hear([news(letter)])
     assert not post.waiting
     assert post.site.logs() == before
-    assert [node.store.requests.unsent_refusals() for node in post.site.nodes.values()] == [[], [], []]
+    assert [node.store.unsent.of(REFUSAL) for node in post.site.nodes.values()] == [[], [], []]
     assert states(request) == ["Succeeded"]
 
 
