@@ -11,19 +11,18 @@ from mpc.encoding import encode_fields
 from mpc.errors import DecryptionFailed, InvalidPoint
 from mpc.protocol import BROADCAST
 from mpc.sealing import seal_for_all
-from signers.errors import plain
+from signers.errors import SessionAbort, plain
 from signers.local.errors import DISAGREEMENT, PEER_LEFT, RELAY_CHEATS, CeremonyFailed
 from signers.local.relay import Visitor
+from signers.talk import Talk
 from wire.abort import Abort
 from wire.canonical import CanonicalError
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
 from wire.fields import WireError
 from wire.room import RoomNews, party_keys
 
-_MAX_TEXT = 400
 
-
-class Channel:
+class Channel(Talk):
     """The exchange of one session.
 
     roster: all parties, sorted; a party's place in it, from 1, is what envelopes call it by; session_id: 32
@@ -39,15 +38,18 @@ class Channel:
         protocol: str,
         first_round: int = 0,
     ) -> None:
-        self._visitor, self._roster = visitor, roster
-        self._session_id, self._protocol, self._first_round = session_id, protocol, first_round
-        self._keys = [party_keys(name) for name in roster]
-        self._place = roster.index(visitor.party.name) + 1
+        keys = {place: party_keys(name) for place, name in enumerate(roster, start=1)}
+        signing = {place: key for place, (key, _) in keys.items()}
+        super().__init__(
+            session_id, protocol, signing, roster.index(visitor.party.name) + 1, visitor.party.sign
+        )
+        self._visitor, self._roster, self._first_round = visitor, roster, first_round
+        self._encryption_keys = {place: key for place, (_, key) in keys.items()}
 
     def seal(self, round: int, bodies: Mapping[int, bytes]) -> tuple[bytes, ...]:
         """The envelopes of a round. bodies: by the recipient's place, or BROADCAST. Raises CeremonyFailed."""
         number = self._first_round + round
-        return tuple(self._seal(ROUND_MESSAGE, number, to, body) for to, body in bodies.items())
+        return tuple(self.say(number, to, body).encode() for to, body in bodies.items())
 
     def exchange(
         self, round: int, envelopes: tuple[bytes, ...], meanwhile: Callable[[], None] | None = None
@@ -77,14 +79,13 @@ class Channel:
             return len(received) == others
 
         self._visitor.wait(number, envelopes, enough, f"not all messages of round {round} came", meanwhile)
-        return {place: self._open(envelope) for place, envelope in received.items()}
+        return {place: self._read(envelope) for place, envelope in received.items()}
 
     def spoken(self) -> bool:
         """Whether another party has begun this very session in the room."""
         for data in self._visitor.look(self._first_round).envelopes:
             envelope = _parse(data)
-            meant = (envelope.session_id, envelope.protocol) == (self._session_id, self._protocol)
-            if meant and envelope.type == ROUND_MESSAGE:
+            if self.is_meant(envelope) and envelope.type == ROUND_MESSAGE:
                 self._check(envelope, self._first_round)
                 return True
         return False
@@ -92,57 +93,47 @@ class Channel:
     def leave(self, round: int, reason: CeremonyFailed) -> None:
         """Tell the others why this party goes, if the relay still takes it."""
         blamed = self._roster.index(reason.blamed) + 1 if reason.blamed in self._roster else 0
-        body = Abort(reason.code[:64], reason.message[:_MAX_TEXT], blamed).encode()
-        self._visitor.say(self._seal(ABORT, self._first_round + round, BROADCAST, body))
+        said = self.say_abort(self._first_round + round, SessionAbort(reason.code, reason.message, blamed))
+        self._visitor.say(said.encode())
 
-    def _seal(self, type: int, round: int, to: int, body: bytes) -> bytes:
-        recipients = [self._keys[place - 1][1] for place in self._readers(self._place, to)]
-        context = self._context(type, round, self._place, to)
+    def _sealed(self, type: int, round: int, to: int, body: bytes) -> bytes:
+        recipients = [self._encryption_keys[place] for place in self._readers(self.index, to)]
         try:
-            sealed = seal_for_all(body, recipients, context, secrets.token_bytes)
+            return seal_for_all(
+                body, recipients, self._context(type, round, self.index, to), secrets.token_bytes
+            )
         except InvalidPoint as error:
             raise CeremonyFailed("bad_party_id", str(error)) from None
-        return Envelope.seal(
-            self._visitor.party.sign,
-            type=type,
-            session_id=self._session_id,
-            protocol=self._protocol,
-            round=round,
-            sender=self._place,
-            recipient=to,
-            body=sealed,
-        ).encode()
 
     def _check(self, envelope: Envelope, round: int) -> None:
         """Did its sender mean it for this party here? Raises CeremonyFailed."""
-        place = envelope.sender
-        if place == self._place or place > len(self._roster) or envelope.recipient not in (0, self._place):
-            raise CeremonyFailed(RELAY_CHEATS, "the relay shows a message that is not for this party")
-        if not envelope.verify(self._keys[place - 1][0]):
-            raise CeremonyFailed(RELAY_CHEATS, f"the relay shows a message that party {place} did not sign")
-        if (envelope.session_id, envelope.protocol) != (self._session_id, self._protocol):
+        try:
+            self.check_sender(envelope, BROADCAST, self.index)
+        except SessionAbort as error:
+            raise CeremonyFailed(RELAY_CHEATS, f"the relay shows a wrong message: {error.message}") from None
+        if not self.is_meant(envelope):
             # Nobody is to blame: callers differ, or the relay shows different rosters or old messages.
             raise CeremonyFailed(
                 DISAGREEMENT,
-                f"{self._roster[place - 1]} runs another session: all must be called with the same room, "
-                "parties, threshold and message",
+                f"{self._roster[envelope.sender - 1]} runs another session: all must be called with the "
+                "same room, parties, threshold and message",
             )
         if envelope.type == ROUND_MESSAGE and envelope.round != round:
             raise CeremonyFailed(RELAY_CHEATS, f"the relay shows a message of round {envelope.round}")
 
-    def _open(self, envelope: Envelope) -> bytes:
+    def _read(self, envelope: Envelope) -> bytes:
         sender, to = envelope.sender, envelope.recipient
         readers = self._readers(sender, to)
         context = self._context(envelope.type, envelope.round, sender, to)
         try:
-            position = readers.index(self._place)
+            position = readers.index(self.index)
             return self._visitor.party.unseal(envelope.body, position, len(readers), context)
         except DecryptionFailed as error:
             raise self._blame(sender, "bad_sealing", f"sent what does not open: {error}") from None
 
     def _left(self, envelope: Envelope) -> CeremonyFailed:
         try:
-            said = Abort.parse(self._open(envelope))
+            said = Abort.parse(self._read(envelope))
         except (CanonicalError, WireError):
             return self._blame(envelope.sender, PEER_LEFT, "left without a reason")
         # Its word only: whom it blames is not blamed here.
@@ -160,7 +151,7 @@ class Channel:
 
     def _context(self, type: int, round: int, sender: int, to: int) -> bytes:
         numbers = bytes([type, round, sender, to])
-        return encode_fields("quorate/room-message/v1", self._session_id, numbers)
+        return encode_fields("quorate/room-message/v1", self.session_id, numbers)
 
 
 def _parse(data: bytes) -> Envelope:

@@ -6,7 +6,7 @@ from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.dealing_messages import ROUND_PREPARED
 from mpc.dealing_rules import Source
-from mpc.protocol import Step
+from mpc.protocol import BROADCAST, Step
 from mpc.session import SessionContext
 from signers.errors import NodeError, SessionAbort
 from signers.store import set_rules
@@ -15,7 +15,7 @@ from signers.store.sealing import DataKey, Place
 from signers.store.sessions import SessionRecord
 from signers.store.set_rules import ACTIVATED, PREPARED, Roster
 from signers.store.store import Store
-from wire.envelope import ROUND_MESSAGE, Envelope
+from signers.talk import Talk, keys_of
 from wire.intent import Intent
 from wire.manifest import Manifest
 from wire.session import dealing_source, session_context
@@ -185,20 +185,15 @@ class VaultCeremonies:
 
     # messages
 
-    def queue(self, session_id: str, ceremony: Ceremony, step: Step) -> None:
-        for message in step.outgoing:
-            self.send(session_id, ceremony, type=ROUND_MESSAGE, round=message.round, body=message.body)
-
-    def send(self, session_id: str, ceremony: Ceremony, *, type: int, round: int, body: bytes) -> None:
-        """Sign a message to everybody and queue it, in the caller's transaction."""
-        envelope = Envelope.seal(
-            self._identity.sign,
-            type=type,
-            session_id=ceremony.context.session_id(),
-            protocol=ceremony.context.protocol,
-            round=round,
-            sender=ceremony.index,
-            recipient=0,
-            body=body,
+    def talk(self, ceremony: Ceremony) -> Talk:
+        """All goes to everybody: the protocol itself seals what is for one."""
+        context = ceremony.context
+        return Talk(
+            context.session_id(), context.protocol, keys_of(context), ceremony.index, self._identity.sign
         )
-        self._store.sessions.queue(session_id, envelope)
+
+    def queue(self, session_id: str, ceremony: Ceremony, step: Step) -> None:
+        """Sign a step's messages and keep them for delivery, in the caller's transaction."""
+        for message in step.outgoing:
+            said = self.talk(ceremony).say(message.round, BROADCAST, message.body)
+            self._store.sessions.queue(session_id, said)

@@ -34,19 +34,19 @@ from signers.store.sessions import ABORTED, GOES_ON, RUNNING, SessionRecord
 from signers.store.set_rules import ACTIVATED, PREPARED
 from signers.store.shares import ShareRecord, share_place
 from signers.store.store import Store
+from signers.talk import check_same
 from signers.vault.ceremonies import Ceremony, VaultCeremonies, index_of
 from signers.vault.hello import HelloRound
-from signers.vault.inbox import Equivocation, open_abort, open_round
 from signers.vault.pairing import PENDING_PAIRS
 from signers.vault.settle import Settlement, usable_share
 from signers.vault.witness import keep_evidence, keep_fault
 from wire.abort import Abort
 from wire.canonical import CanonicalError
-from wire.envelope import ABORT, Envelope
+from wire.envelope import Envelope
 from wire.fields import WireError
 
 DEADLINE_MS = 10 * 60 * 1000  # R15
-_MAX_TEXT, _MAX_ABORT_TEXT = 500, 400
+_MAX_TEXT = 500
 
 
 class Runner:
@@ -194,7 +194,7 @@ class Runner:
         ceremony = self._ceremonies.of(record)
         if messages.round > record.round:
             return False
-        envelopes = open_round(messages.envelopes, ceremony.context, ceremony.index, messages.round)
+        envelopes = self._ceremonies.talk(ceremony).hear(messages.envelopes, messages.round)
         if messages.round < record.round:
             self._check_replay(record, envelopes)
             return False
@@ -254,11 +254,8 @@ class Runner:
         (R22)."""
         for sender, envelope in envelopes.items():
             kept = self._store.sessions.incoming(record.session_id, envelope.round, sender)
-            if kept is None:
-                continue
-            first = Envelope.parse(kept)
-            if first.signed_bytes() != envelope.signed_bytes():
-                raise Equivocation(first, envelope)
+            if kept is not None:
+                check_same(Envelope.parse(kept), envelope)
 
     def _pending(self, record: SessionRecord, ceremony: Ceremony, step: Step) -> ShareRecord | None:
         """The checks before `prepared`, and the share to store with it. Raises Refusal, SessionAbort."""
@@ -331,8 +328,7 @@ class Runner:
         if record is None or record.state != RUNNING:
             return False
         try:
-            ceremony = self._ceremonies.of(record)
-            envelope = open_abort(abort.envelope, ceremony.context, ceremony.index)
+            envelope = self._ceremonies.talk(self._ceremonies.of(record)).hear_abort(abort.envelope)
             said = Abort.parse(envelope.body)
         except (NodeError, MPCError, CanonicalError, WireError) as error:
             self._store.log("bad_abort", f"session {abort.session_id}: {error}")
@@ -357,9 +353,8 @@ class Runner:
 
     def abort(self, record: SessionRecord, reason: SessionAbort) -> None:
         """Leave a session, tell the others, and keep a note of why; a prepared set is abandoned."""
-        ceremony = self._ceremonies.of(record)
+        talk = self._ceremonies.talk(self._ceremonies.of(record))
         message = reason.message[:_MAX_TEXT]
-        body = Abort(reason.code[:64], reason.message[:_MAX_ABORT_TEXT], reason.blamed).encode()
         with self._store.database.transaction():
             stage = self._ceremonies.stage(record)
             if self._store.sessions.leave(record.session_id, ABORTED, reason.code, message):
@@ -370,7 +365,7 @@ class Runner:
                     self._settlement.abandon(record.session_id)
                 # Whoever left says nothing else: an unsent `prepared` is of no use to anybody (R13).
                 self._store.sessions.withdraw(record.session_id)
-                self._ceremonies.send(record.session_id, ceremony, type=ABORT, round=record.round, body=body)
+                self._store.sessions.queue(record.session_id, talk.say_abort(record.round, reason))
         self._ceremonies.forget(record.session_id)
 
     def enforce_deadlines(self) -> None:

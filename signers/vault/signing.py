@@ -34,13 +34,12 @@ from signers.store.requests import SUCCEEDED
 from signers.store.sealing import DataKey
 from signers.store.store import Store
 from signers.store.unsent import MESSAGE, Item
-from signers.vault.inbox import Equivocation, open_abort, open_round
+from signers.talk import Equivocation, Talk, keys_of
 from signers.vault.pairing import Pairing
 from signers.vault.runner import DEADLINE_MS
 from signers.vault.settle import usable_share
-from wire.abort import Abort
 from wire.approval import APPROVE
-from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
+from wire.envelope import Envelope
 from wire.fields import WireError
 from wire.intent import GroupReference
 from wire.limits import MAX_CEREMONIES
@@ -50,9 +49,37 @@ from wire.session import early_signers, signing_context
 log = logging.getLogger("quorate.node")
 
 _MAX_OPEN_SHARES = 16
-_MAX_ABORT_TEXT = 400
 # How many requests may have prepared sessions, and for how long: much longer than sites begin with them.
 _MAX_EARLY, _EARLY_MS = 128, 60_000
+
+
+class _Signers(Talk):
+    """What is for one signer is sealed to its key in the manifest."""
+
+    def __init__(self, context: SigningContext, manifest: Manifest, index: int, identity: Identity) -> None:
+        super().__init__(context.session_id(), context.protocol, keys_of(context), index, identity.sign)
+        self._holders, self._identity = manifest.holders, identity
+
+    def read(self, envelope: Envelope) -> bytes:
+        """Its body. Raises SessionAbort."""
+        if envelope.recipient == BROADCAST:
+            return envelope.body
+        place = self._place(envelope.round, envelope.sender, envelope.recipient)
+        try:
+            return self._identity.unseal(envelope.body, place)
+        except MPCError as error:
+            raise SessionAbort("unreadable_message", str(error), envelope.sender) from None
+
+    def _sealed(self, type: int, round: int, to: int, body: bytes) -> bytes:
+        if to == BROADCAST:
+            return body
+        key, place = self._holders[to - 1].encryption_key, self._place(round, self.index, to)
+        return sealing.seal(body, key, place, secrets.token_bytes(sealing.KEY_SIZE))
+
+    def _place(self, round: int, sender: int, recipient: int) -> bytes:
+        """What a sealed body is bound to."""
+        place = (number.to_bytes(2, "big") for number in (round, sender, recipient))
+        return encode_fields("quorate/sealed-message/v1", self.session_id, *place)
 
 
 @dataclass
@@ -64,8 +91,7 @@ class _Session:
     checked: CheckedRequest = field(repr=False)
     made_in: str
     context: SigningContext
-    manifest: Manifest
-    index: int
+    talk: _Signers
     started_at: int
     machine: SigningMachine | None = field(default=None, repr=False)
     outgoing: list[Item] = field(default_factory=list)
@@ -78,6 +104,16 @@ class _Session:
     def round(self) -> int:
         """Whose messages it waits for; beyond the last it waits for the end only."""
         return self.machine.round if self.machine else len(self.rounds)
+
+    def send(self, envelope: Envelope) -> None:
+        slot = envelope.session_id.hex(), envelope.type, envelope.round, envelope.recipient
+        self.outgoing.append(Item(MESSAGE, slot, (envelope.encode(),)))
+
+    def queue(self, step: SigningStep) -> None:
+        for message in step.outgoing:
+            self.send(self.talk.say(message.round, message.to, message.body))
+        if self.round == len(self.rounds) - 1:
+            self.machine = None
 
 
 class Signing:
@@ -138,13 +174,13 @@ class Signing:
                 context = signing_context(checked.intent, manifest, EARLY, signers)
                 self._store.bans.check(context)
                 made_in, share, pairs = self._open_share(source)
-                now, session_id = self._store.now(), context.session_id().hex()
-                session = _Session(digest, checked, made_in, context, manifest, share.index, now)
-                self._begin(session_id, session, share, pairs)
+                talk = _Signers(context, manifest, share.index, self._identity)
+                session = _Session(digest, checked, made_in, context, talk, self._store.now())
+                self._begin(session, share, pairs)
             except (Refusal, MPCError, WireError) as error:
                 log.info("event=not_prepared digest=%s detail=%s", digest[:16], plain(str(error)))
             else:
-                prepared[session_id] = session
+                prepared[talk.session_id.hex()] = session
         if prepared:
             self._early[digest] = prepared
 
@@ -188,7 +224,8 @@ class Signing:
                 raise Refusal("stale_attempt", "this node already entered this attempt or a later one")
             if checked.intent.export is not None:
                 self._store.anchors.mark_exported(checked.intent.vault_id, self._store.now())  # R19
-        session = _Session(digest, checked, made_in, context, manifest, share.index, self._store.now())
+        talk = _Signers(context, manifest, share.index, self._identity)
+        session = _Session(digest, checked, made_in, context, talk, self._store.now())
         self._sessions[start.session_id] = session
         try:
             self._store.bans.check(context)
@@ -197,14 +234,14 @@ class Signing:
             self._abort(start.session_id, SessionAbort(error.code, error.detail, error.index))
             return
         if early is None:
-            self._begin(start.session_id, session, share, pairs)
+            self._begin(session, share, pairs)
         else:
             session.machine = early.machine  # what it said is there, or nobody could start this
 
-    def _begin(self, session_id: str, session: _Session, share: KeyShare, pairs: Pairs | None) -> None:
+    def _begin(self, session: _Session, share: KeyShare, pairs: Pairs | None) -> None:
         sign = self._identity.sign
         session.machine, step = schemes.start(session.context, share.index, share, sign, pairs=pairs)
-        self._queue(session_id, session, step)
+        session.queue(step)
 
     def forget(self, made_in: str) -> None:
         """The share that this session made is about to be erased: nothing here holds it any longer (R26)."""
@@ -263,12 +300,12 @@ class Signing:
         return True
 
     def _advance(self, messages: RoundMessages, session: _Session, machine: SigningMachine) -> None:
-        number, context = messages.round, session.context
-        recipient = BROADCAST if session.rounds[number] is Delivery.BROADCAST else session.index
-        envelopes = open_round(messages.envelopes, context, session.index, number, recipient)
-        if set(envelopes) != set(context.others(session.index)):
+        number, context, talk = messages.round, session.context, session.talk
+        recipient = BROADCAST if session.rounds[number] is Delivery.BROADCAST else talk.index
+        envelopes = talk.hear(messages.envelopes, number, recipient)
+        if set(envelopes) != set(context.others(talk.index)):
             raise SessionAbort("incomplete_round", f"messages of round {number} are missing")
-        bodies = {sender: self._body(session, each) for sender, each in envelopes.items()}
+        bodies = {sender: talk.read(each) for sender, each in envelopes.items()}
         step = self._store.bans.receive(context, machine, bodies)  # R31
         if machine.round == len(session.rounds) - 1 and session.checked.intent.sign is not None:
             # What it says last is its share of each signature.
@@ -276,52 +313,17 @@ class Signing:
                 self._checks.count(session.checked)
             except Refusal as refusal:
                 raise SessionAbort(refusal.code, refusal.message) from None
-        self._queue(messages.session_id, session, step)
+        session.queue(step)
 
     def _check_still_wanted(self, session: _Session) -> None:
         """R13: the operator may have decided otherwise at the command line; R15: or the time is over."""
         own = self._store.requests.own_decision(session.digest, self._identity.node_id)
         if own is None or own.decision != APPROVE:
             raise SessionAbort("withdrawn", "the operator of this node does not approve any more")
-        if self._store.freezes.standing(session.manifest.vault_id):
+        if self._store.freezes.standing(session.checked.intent.vault_id):
             raise SessionAbort("frozen", "a holder has frozen the vault")
         if self._store.now() - session.started_at > DEADLINE_MS:
             raise _too_late()
-
-    def _body(self, session: _Session, envelope: Envelope) -> bytes:
-        if envelope.recipient == BROADCAST:
-            return envelope.body
-        place = _place(session.context, envelope.round, envelope.sender, envelope.recipient)
-        try:
-            return self._identity.unseal(envelope.body, place)
-        except MPCError as error:
-            raise SessionAbort("unreadable_message", str(error), envelope.sender) from None
-
-    def _queue(self, session_id: str, session: _Session, step: SigningStep) -> None:
-        for message in step.outgoing:
-            body = message.body
-            if message.to != BROADCAST:
-                place = _place(session.context, message.round, session.index, message.to)
-                key = session.manifest.holders[message.to - 1].encryption_key
-                body = sealing.seal(body, key, place, secrets.token_bytes(sealing.KEY_SIZE))
-            self._send(session_id, session, ROUND_MESSAGE, message.round, message.to, body)
-        if session.round == len(session.rounds) - 1:
-            session.machine = None
-
-    def _send(
-        self, session_id: str, session: _Session, type: int, round: int, recipient: int, body: bytes
-    ) -> None:
-        envelope = Envelope.seal(
-            self._identity.sign,
-            type=type,
-            session_id=bytes.fromhex(session_id),
-            protocol=session.context.protocol,
-            round=round,
-            sender=session.index,
-            recipient=recipient,
-            body=body,
-        )
-        session.outgoing.append(Item(MESSAGE, (session_id, type, round, recipient), (envelope.encode(),)))
 
     # delivery
 
@@ -374,7 +376,7 @@ class Signing:
         if session is None:
             return False
         try:
-            envelope = open_abort(abort.envelope, session.context, session.index)
+            envelope = session.talk.hear_abort(abort.envelope)
         except SessionAbort as error:
             self._store.log("bad_abort", f"session {abort.session_id}: {error}")
             return False
@@ -387,17 +389,9 @@ class Signing:
         session = self._sessions[session_id]
         number = min(session.round, len(session.rounds) - 1)
         session.machine, session.outgoing = None, []
-        words = plain(reason.message, _MAX_ABORT_TEXT)
-        body = Abort(reason.code[:64], words, reason.blamed, reason.proof).encode()
-        self._send(session_id, session, ABORT, number, BROADCAST, body)
+        session.send(session.talk.say_abort(number, reason))
         self._store.log(reason.code, f"signing session {session_id} round {number}: {reason.message}")
 
 
 def _too_late() -> SessionAbort:
     return SessionAbort("deadline", "the session did not end within 10 minutes")
-
-
-def _place(context: SigningContext, round: int, sender: int, recipient: int) -> bytes:
-    """What a sealed body is bound to."""
-    place = (number.to_bytes(2, "big") for number in (round, sender, recipient))
-    return encode_fields("quorate/sealed-message/v1", context.session_id(), *place)

@@ -7,7 +7,7 @@ from signers.errors import SessionAbort
 from signers.store.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW
 from signers.store.sessions import SessionRecord
 from signers.store.store import Store
-from signers.vault.inbox import Equivocation, ForeignMessage
+from signers.talk import Equivocation, ForeignMessage
 from wire.envelope import Envelope
 
 

@@ -17,7 +17,7 @@ from signers.errors import NodeError
 from signers.store.store import HIGH_WATER
 from signers.vault import outbox
 from signers.vault.describe import describe
-from signers.vault.signing import Signing
+from signers.vault.signing import Signing, _Session
 from signers.vault.standing import in_words
 from tests.signers.mailbox import FAILED, OPEN, SUCCEEDED, Request
 from tests.signers.world import World, now_ms
@@ -418,16 +418,17 @@ def test_77_r31_who_cheats_in_ecdsa_is_named_and_banned_until_a_refresh(
 
 def cheat(patch: pytest.MonkeyPatch, signing: Signing, number: int) -> None:
     """The node's messages of a round lie in their last byte; they are sealed and signed all the same."""
-    queue = signing._queue
+    queue = _Session.queue
 
-    def lie(session_id: str, session: Any, step: SigningStep) -> None:
+    def lie(session: _Session, step: SigningStep) -> None:
+        own = session in signing._sessions.values()
         outgoing = tuple(
             replace(each, body=each.body[:-1] + bytes([each.body[-1] ^ 1])) if each.round == number else each
             for each in step.outgoing
         )
-        queue(session_id, session, replace(step, outgoing=outgoing))
+        queue(session, replace(step, outgoing=outgoing) if own else step)
 
-    patch.setattr(signing, "_queue", lie)
+    patch.setattr(_Session, "queue", lie)
 
 
 def test_r30_a_restored_node_needs_a_refresh_for_ecdsa(keyed: World) -> None:
