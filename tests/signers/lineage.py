@@ -167,6 +167,7 @@ class Lineage:
         self.certificates: list[Certificate] = []
         self.decrees: list[DecreeDocuments] = []
         self.policy = POLICY
+        self._asked_at = 0
 
     def close(self) -> None:
         for member in self.members.values():
@@ -293,7 +294,8 @@ class Lineage:
     def _propose(self, type: str, manifest: Manifest, source: str = "", **fields: Any) -> Proposal:
         dealing = self.sets[source] if source else None
         held = self.sets.get(manifest.group_id)
-        not_before = now_ms() - 1000
+        # Changes of the Main group count in the order of this time (R16), and may come in one millisecond.
+        self._asked_at = not_before = max(now_ms() - 1000, self._asked_at + 1)
         intent = Intent(
             organisation_id=ORGANISATION,
             vault_id=VAULT,
