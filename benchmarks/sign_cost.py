@@ -1,11 +1,12 @@
 """Processor time of a signature, by kind of process, and how it grows.
 
     .venv/bin/python -m benchmarks.sign_cost [--seconds 20] [--schemes ed25519 ecdsa] [--growth]
+        [--requests 1000000]
 
 One message a request, by 8 callers; the key is held 2 of 3, and every holder's node approves by rule.
 --growth measures again with 10 times the callers, with 1,000 more nodes that only listen, and with
-1,000,000 requests in the database (some minutes, 4 GB of disk). Processor time is compared, for the clock
-also shows what else the machine does. Linux only.
+1,000,000 earlier Signs of the same key in the database (some minutes, 12 GB of disk). Processor time is
+compared, for the clock also shows what else the machine does. Linux only.
 """
 
 import argparse
@@ -45,12 +46,10 @@ print(json.dumps({each.node_id: bytes(each.signing).hex() for each in made}))
 SEED = """
 import django, json, sys
 django.setup()
-from benchmarks.seeding import seed
+from benchmarks.seeding import seed_signs
 from tss.models import TssRequest
-like = TssRequest.objects.filter(type="KeyGen").first()
-# Each group has one that waits: their holders, who are those of the key, would have as many to judge.
-seed(like=like, requests=int(sys.argv[1]), per_group=10_000, events=1000)
-TssRequest.objects.filter(state="AwaitingApproval").update(state="Expired")
+like = TssRequest.objects.filter(type="Sign", state="Succeeded", attempt=1).earliest("created_at")
+seed_signs(like=like, requests=int(sys.argv[1]))
 """
 
 
@@ -62,6 +61,7 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=20)
     parser.add_argument("--schemes", nargs="+", default=["ed25519", "ecdsa"])
     parser.add_argument("--growth", action="store_true")
+    parser.add_argument("--requests", type=int, default=REQUESTS)
     options = parser.parse_args()
     with measured(API_RATE="100000", API_BURST="100000") as stack:
         vault_id, _ = stack.main_key("Cost", HOLDERS)
@@ -76,8 +76,27 @@ def main() -> None:
             measure(f"{MORE_CALLERS} callers", MORE_CALLERS)
             with _listening(stack, NODES):
                 measure(f"{NODES} more nodes")
-            stack.python("-c", SEED, str(REQUESTS))
-            measure(f"{REQUESTS} requests")
+            _fill(stack, options.requests)
+            ends = Ends(stack)
+            # Every new process and connection first prepares what it asks.
+            run(stack, ends, vault_id, options.schemes[0], 1, options.seconds, CALLERS)
+            measure(f"{options.requests} requests")
+
+
+def _fill(stack: Stack, requests: int) -> None:
+    """With site and nodes stopped: they would wait for locks, and then for their next tries."""
+    stack.processes.stop()
+    began = time.monotonic()
+    stack.python("-c", SEED, str(requests))
+    stack.sql("CHECKPOINT")  # else it is written while the next figure is measured
+    [(size,)] = stack.sql("SELECT pg_size_pretty(pg_database_size(current_database()))")
+    print(f"filled in {time.monotonic() - began:.0f} s: {size}", flush=True)
+    nodes = {name for name in stack.processes.children if name.startswith("node-")}
+    for name in stack.processes.children.keys() - nodes:
+        stack.processes.restart(name)
+    stack.wait_for(stack._response_key, "the site")
+    for name in nodes:
+        stack.processes.restart(name)
 
 
 def _measure(

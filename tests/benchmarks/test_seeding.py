@@ -1,10 +1,15 @@
 """What figures of lists are measured on: copies that lists show as they show requests."""
 
+import pytest
 from django.db import connection
 
-from benchmarks.seeding import seed
+from benchmarks.seeding import seed, seed_signs
+from tests.tss.nodes import Site
+from tests.tss.test_signing import signing
 from tests.vaults.conftest import Tenant
-from tss.models import OPEN_STATES, TssRequest
+from tss import jobs
+from tss.models import OPEN_STATES, Message, TssRequest
+from tss.requests import retention
 from webhooks.models import OutboxEvent
 
 
@@ -25,7 +30,36 @@ def test_copies_are_listed_filtered_and_found(tenant: Tenant) -> None:
     assert names_of_indexes() == indexes
 
 
+@pytest.mark.django_db(transaction=True)
+def test_copies_of_a_sign_are_whole_and_ask_nothing_of_the_site() -> None:
+    site = Site.with_key()
+    like = site.sign(site.started(**signing()))
+    indexes, messages = names_of_indexes(), Message.objects.count()
+    seed_signs(like=like, requests=365)
+    signs = list(TssRequest.objects.filter(type="Sign", target_group=site.group).order_by("pk"))
+    assert [(like.created_at - each.created_at).days for each in signs] == list(range(365, -1, -1))
+    assert shape(signs[0]) == shape(signs[-2]) == shape(like)
+    # Those of six days; the seventh is at the limit.
+    assert Message.objects.count() - messages == 6 * like.ceremonies.get().messages.count() > 0
+    assert (jobs.count(), retention.prune()["messages"]) == (0, 0)
+    assert names_of_indexes() == indexes
+    assert site.sign(site.started(**signing())).state == "Succeeded"
+
+
+def shape(request: TssRequest) -> list[object]:
+    ceremony = request.ceremonies.get()
+    return [
+        set(request.voters.values_list("node")),
+        set(request.approvals.values_list("node")),
+        set(ceremony.members.values_list("node")),
+        {(each.kind, each.time - request.created_at) for each in request.events.all()},
+        request.signing_result.signatures,
+        request.state,
+    ]
+
+
 def names_of_indexes() -> set[str]:
+    """And of constraints."""
     with connection.cursor() as cursor:
-        cursor.execute("SELECT indexname FROM pg_indexes WHERE schemaname = 'public'")
+        cursor.execute("SELECT indexname FROM pg_indexes UNION SELECT conname FROM pg_constraint")
         return {name for (name,) in cursor.fetchall()}
