@@ -136,7 +136,7 @@ def service(runs: int) -> Iterator[Row]:
     yield from service_figures(
         output_of(
             sys.executable, "-m", "benchmarks.sign_throughput",
-            "--seconds", str(_SERVICE_S), "--sizes", "1", "--schemes", *[*SCHEMES] * runs,
+            "--seconds", str(_SERVICE_S), "--sizes", "1", "--schemes", *SCHEMES, "--runs", str(runs),
         )
     )  # fmt: skip
 

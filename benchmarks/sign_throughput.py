@@ -1,11 +1,12 @@
 """Signatures a minute through the service: real processes, Postgres, Redis, load generator on this machine.
 
     .venv/bin/python -m benchmarks.sign_throughput [--seconds 30] [--callers 8] [--schemes bip340 ed25519]
+        [--sizes 50 1] [--runs 1]
 
 The key is held 2 of 3; every holder's node approves by rule. For each scheme it asks for requests of 50
 messages under one intent, then for requests of one message, from several callers at once. Each takes its
 signatures before it asks again. Every signature is verified afterwards with libraries that have no part in
-making it.
+making it. With several runs, which take turns, it ends with their median and spread.
 """
 
 import argparse
@@ -18,6 +19,7 @@ from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from hashlib import sha256
+from itertools import product
 from typing import Any
 
 import httpx2
@@ -62,16 +64,29 @@ def main() -> None:
     parser.add_argument("--callers", type=int, default=8)
     parser.add_argument("--schemes", nargs="+", default=["ecdsa", "bip340", "ed25519"])
     parser.add_argument("--sizes", nargs="+", type=int, default=[BATCH, 1])
+    parser.add_argument("--runs", type=int, default=1)
     options = parser.parse_args()
+    figures = defaultdict[str, list[float]](list)
     with measured(API_RATE="100000", API_BURST="100000") as stack:
         vault_id, _ = stack.main_key("Throughput", HOLDERS)
         ends = Ends(stack)
         print(f"{'':24}{'signatures/min':>16}{'last approval -> Success, ms':>32}")
-        for scheme in options.schemes:
-            for size in options.sizes:
-                run(stack, ends, vault_id, scheme, size, 3, options.callers)
-                load = run(stack, ends, vault_id, scheme, size, options.seconds, options.callers)
-                _report(stack, scheme, size, load)
+        for _, scheme, size in product(range(options.runs), options.schemes, options.sizes):
+            run(stack, ends, vault_id, scheme, size, 3, options.callers)
+            load = run(stack, ends, vault_id, scheme, size, options.seconds, options.callers)
+            _report(stack, scheme, size, load)
+            figures[f"{scheme}, {size} a request"].append(load.per_minute)
+    if options.runs > 1:
+        print(summary(figures))
+
+
+def summary(figures: dict[str, list[float]]) -> str:
+    """Of signatures a minute, by what was measured; spread: from the least to the most, of the median."""
+    lines = [f"\n{'signatures/min':26}{'median':>8}{'least':>8}{'most':>8}{'spread':>8}"]
+    for name, runs in figures.items():
+        median, least, most = statistics.median(runs), min(runs), max(runs)
+        lines.append(f"  {name:24}{median:8.0f}{least:8.0f}{most:8.0f}{(most - least) / median:8.0%}")
+    return "\n".join(lines)
 
 
 class Ends:

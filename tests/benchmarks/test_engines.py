@@ -1,6 +1,7 @@
 """The table of engines, without their toolchains."""
 
 from benchmarks.engines import Line, engine, figures, service_figures, table
+from benchmarks.sign_throughput import summary
 
 
 def line(signatures: int, seconds: float, processor_seconds: float) -> Line:
@@ -27,6 +28,13 @@ def test_a_missing_tool_is_a_row_and_the_next_engine_is_measured() -> None:
         ["BIP 340", "", "200"],
         ["Ed25519", "", "200"],
     ]
+
+
+def test_the_summary_of_runs_is_not_taken_for_one_of_them() -> None:
+    printed = summary({"ecdsa, 1 a request": [900, 1200, 1000]})
+    assert printed.splitlines()[-1].split()[-4:] == ["1000", "900", "1200", "30%"]
+    *_, row = table({"service": service_figures(printed)})
+    assert row.endswith("printed no figure for ECDSA |")
 
 
 def test_a_service_that_printed_something_else_is_a_row() -> None:
