@@ -12,7 +12,7 @@ from django.utils import timezone
 from audit import rationing
 from runtime.prepared import JOINT
 from tests.tss.nodes import Site
-from tss import selectors, tasks
+from tss import jobs, selectors, tasks
 from tss.models import Ceremony, TssRequest
 from tss.nodes import inbox, reconcile
 
@@ -118,6 +118,10 @@ def test_t07_call_of_a_node_that_has_signed_for_years(site: Site) -> None:
     ask = inbox.Ask(frozenset({ceremony.request.digest}), {ceremony.session_id: 0}, {})
     large = {"tss_ceremony", "tss_participant"}
     assert scans(lambda: inbox.read(site.signers[0].row, ask), large)[1] == set()
+    assert scans(tasks.sweep, large)[1] == scans(jobs.count, large)[1] == set()
+    Ceremony.objects.filter(pk=ceremony.pk).update(state="failed")
+    analyse()
+    assert scans(lambda: reconcile.compare(site.signers[0].row, {}), large)[1] == set()
 
 
 def sweep_with_nothing_to_do() -> None:

@@ -10,13 +10,12 @@ import uuid
 from collections.abc import Mapping
 from typing import Any
 
-from django.db.models import Exists, F, Max, OuterRef, QuerySet
+from django.db.models import Exists, F, Max, OuterRef, Q, QuerySet
 from django.db.models.functions import Coalesce
 
 from audit import rationing
 from runtime.prepared import Prepared, Question
-from tss.ceremonies import rounds
-from tss.models import Ceremony, ReportedSet
+from tss.models import Ceremony, CeremonyState, ReportedSet
 from tss.nodes import proved
 from vaults.actors import Actor
 from vaults.models import Group, Holder, HolderStatus, Node
@@ -52,7 +51,9 @@ def compare(node: Node, epochs: Mapping[str, int]) -> None:
     """
     claimed = {key: epoch for text, epoch in epochs.items() if (key := parse_id(text)) is not None}
     # While a ceremony can end well the nodes may have its certificate before it arrives here.
-    listening = Ceremony.objects.filter(vault=OuterRef("vault"), state__in=rounds.LISTENING)
+    # Not by a list of states: each has an index of its own, without which all that was ever signed is read.
+    either = Q(state=CeremonyState.OPEN) | Q(state=CeremonyState.STALLED)
+    listening = Ceremony.objects.filter(either, vault=OuterRef("vault"))
     groups = Group.objects.filter(~Exists(listening), holders__node=node, retired_at=None)
     if len(epochs) >= MAX_EPOCHS:
         groups = groups.filter(pk__in=list(claimed))
