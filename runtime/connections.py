@@ -7,22 +7,25 @@ What is said again and again has a name on the server, which then need not read 
 """
 
 import select
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
-from functools import cached_property, lru_cache
+from functools import cached_property
 from types import NoneType, SimpleNamespace
 from typing import Any
 from uuid import UUID
 
 import psycopg
+from psycopg import generators
 from psycopg.adapt import Transformer
+from psycopg.errors import error_from_result
 from psycopg.postgres import types
-from psycopg.pq import Format, TransactionStatus
+from psycopg.pq import ExecStatus, Format, TransactionStatus
 from psycopg.types.datetime import TimestamptzLoader
 from psycopg.types.json import Jsonb
 from psycopg.types.numeric import Int2, Int4, Int8
 
-from runtime.prepared import JOINT, Repeated
+from runtime.prepared import JOINT, Repeated, Statement
 
 _JOINT = JOINT.encode()
 # What can have a name.
@@ -63,14 +66,12 @@ class Connection(psycopg.Connection[Any]):
     Django's."""
 
     _transactions = False
-    _behind: tuple[str, ...] = ()
+    _behind: tuple[Statement, ...] = ()
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        self._names: dict[tuple[str, ...], str] = {}
+        self._names: dict[tuple[str, ...], bytes] = {}
         self._given = 0
-        # Those of the message that is being written, which the server may not come to know.
-        self._new: list[tuple[str, ...]] = []
 
     @property
     def autocommit(self) -> bool:
@@ -80,41 +81,68 @@ class Connection(psycopg.Connection[Any]):
     def autocommit(self, value: bool) -> None:
         self._transactions = not value
 
-    def behind(self, statement: str) -> None:
+    def behind(self, statement: Statement) -> None:
         """Send it with the next message of this transaction."""
         self._behind += (statement,)
 
     def can_wait(self, query: object) -> bool:
         """Whether its result matters to nobody, nor that of what it would wait with."""
-        return all(isinstance(each, str) and each.startswith(_UNHEARD) for each in (query, *self._behind))
+        waiting = (query, *(each.sql for each in self._behind))
+        return all(isinstance(each, str) and each.startswith(_UNHEARD) for each in waiting)
 
-    def due(self) -> tuple[str, ...]:
-        """What has to go before the next statement; it counts as sent."""
+    @contextmanager
+    def message(self, statements: Sequence[Statement] = ()) -> Iterator[list[bytes]]:
+        """What is due and then these, in SQL, for the block to send."""
         begins = self._transactions and self.pgconn.transaction_status == TransactionStatus.IDLE
-        due, self._behind = (("BEGIN",) if begins else ()) + self._behind, ()
-        return due
+        due, self._behind = (*self._behind, *statements), ()
+        # The names that it gives, which the server may not come to know.
+        new: dict[tuple[str, ...], bytes] = {}
+        try:
+            written = [self._written(each, new) for each in due]
+            yield [*([b"BEGIN"] if begins else ()), *new.values(), *written]
+        except BaseException:
+            for key in new:
+                del self._names[key]
+            raise
 
-    def named(self, statement: str, types: tuple[str, ...]) -> tuple[str, bytes]:
-        """The name of a statement that comes again, and what to send before it is used; "" for none."""
-        key = statement, *types
+    def _written(self, statement: Statement, new: dict[tuple[str, ...], bytes]) -> bytes:
+        """By its name where it comes again; new: gets what gives it one."""
+        sql, values = statement
+        literal = self._transformer.as_literal
+        texts = tuple([b"NULL" if each is None else literal(each) for each in values])
+        types = [_TYPES.get(type(each)) or _type(each) for each in values]
+        key = sql, *types
         name = self._names.get(key)
-        if name is None and len(self._names) < _MAX_NAMES:
-            self._names[key] = ""  # most statements of a short connection never come again
-        elif name == "" and self._is_direct:
+        if name is None and len(self._names) < _MAX_NAMES and all(types) and sql.lstrip().startswith(_NAMED):
+            self._names[key] = b""  # most statements of a short connection never come again
+        elif name == b"" and self._is_direct:
             self._given += 1
-            name = self._names[key] = f"again{self._given}"
-            self._new.append(key)
+            name = self._names[key] = b"again%d" % self._given
             places = tuple(f"${number}" for number in range(1, len(types) + 1))
             given = f" ({', '.join(types)})" if types else ""
-            return name, f"PREPARE {name}{given} AS {statement % places}".encode()
-        return name or "", b""
+            new[key] = b"PREPARE " + name + f"{given} AS {sql % places}".encode()
+        if not name:
+            return sql.encode() % texts
+        return b"EXECUTE %b(%b)" % (name, b",".join(texts)) if texts else b"EXECUTE " + name
 
-    def heard(self, *, well: bool) -> None:
-        """Whether the server has taken the last message."""
-        if not well:
-            for key in self._new:
-                del self._names[key]
-        self._new.clear()
+    def ask(self, statements: Sequence[Statement]) -> tuple[list[bytes], list[list[Any]]]:
+        """These in SQL, and the rows of each.
+
+        Without a cursor, which looks for each type's way anew and makes much that nobody reads.
+        """
+        with self.lock, self.message(statements) as written:
+            self.pgconn.send_query(_JOINT.join(written))
+            results = self.wait(generators.execute(self.pgconn))
+            for each in results:
+                if each.status == ExecStatus.FATAL_ERROR:
+                    raise error_from_result(each, encoding=self.info.encoding)
+        found: list[list[Any]] = []
+        for each in results[-len(statements) :]:
+            if count := each.ntuples:
+                self._transformer.set_pgresult(each)
+            found.append(self._transformer.load_rows(0, count, tuple) if count else [])
+        self._transformer.set_pgresult(None)
+        return written[-len(statements) :], found
 
     @cached_property
     def _is_direct(self) -> bool:
@@ -123,9 +151,19 @@ class Connection(psycopg.Connection[Any]):
         return answer is not None and int(answer) == self.pgconn.backend_pid
 
     @cached_property
+    def _transformer(self) -> Transformer:
+        """Writes values into SQL and reads rows; it remembers each type's way."""
+        _ = self._reads_times
+        return Transformer(self)
+
+    @property
     def literal(self) -> Callable[[Any], bytes]:
-        """Writes values into SQL; a new one would look for each type's way anew."""
-        return Transformer(self).as_literal
+        """Writes a value into SQL."""
+        return self._transformer.as_literal
+
+    def asking(self) -> "_Asking":
+        """What Django wraps as a cursor, for `ask`."""
+        return _Asking(self)
 
     @cached_property
     def _reads_times(self) -> bool:
@@ -154,7 +192,7 @@ class Connection(psycopg.Connection[Any]):
 
     def commit(self) -> None:
         if self._behind:
-            self.execute("COMMIT")
+            self.ask([Statement("COMMIT")])
         else:
             super().commit()
 
@@ -163,47 +201,35 @@ class Connection(psycopg.Connection[Any]):
         super().rollback()
 
 
+class _Asking:
+    """What Django needs of a cursor to check, count and log statements."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._query: Any = None
+
+    def execute(self, query: Repeated, params: object = None) -> list[list[Any]]:
+        written, found = self._connection.ask(query.statements)
+        self._query = SimpleNamespace(query=_JOINT.join(written))
+        return found
+
+
 class _Joining(psycopg.ClientCursor[Any]):
     """A cursor that takes along what is due."""
 
     def execute(self, query: Any, params: Any = None, **how: Any) -> Any:
         connection: Any = self.connection
         if connection.can_wait(query):
-            connection.behind(query)
+            connection.behind(Statement(query))
             self._query: Any = SimpleNamespace(query=query.encode())  # of which Django makes its log
             return self
-        news, own = self._named(query, params) if isinstance(query, Repeated) else ((), None)
-        own = own or self._filled(query, params)
-        due = (*news, *(each.encode() for each in self._due()))
-        try:
+        own = self._filled(query, params)
+        with connection.message() as due:
             super().execute(_JOINT.join((*due, own)), **how)
-        except BaseException:
-            connection.heard(well=False)
-            raise
-        connection.heard(well=True)
         self._query.query = own
         for _ in due:
             self.nextset()
         return self
-
-    def _named(self, query: Repeated, params: Sequence[Any]) -> tuple[Sequence[bytes], bytes]:
-        """What gives new names, and the statements by their names."""
-        connection: Any = self.connection
-        literal = connection.literal
-        news, own, at = [], [], 0
-        for statement, count in _parts(query):
-            values, at = params[at : at + count], at + count
-            types = [_type(each) for each in values]
-            texts = tuple(b"NULL" if each is None else literal(each) for each in values)
-            name = ""
-            if None not in types and statement.startswith(_NAMED):
-                name, new = connection.named(statement, tuple(types))
-                news += [new] if new else []
-            if name:
-                own.append(f"EXECUTE {name}".encode() + (b"(" + b",".join(texts) + b")" if texts else b""))
-            else:
-                own.append(statement.encode() % texts)
-        return news, _JOINT.join(own)
 
     def _filled(self, query: Any, params: Any) -> bytes:
         """The statement with its parameters. `mogrify` takes long statements apart anew each time."""
@@ -224,32 +250,18 @@ class _Joining(psycopg.ClientCursor[Any]):
         return super().copy(statement, params, **how)
 
     def _send(self) -> None:
-        if due := self._due():
-            super().execute(JOINT.join(due))
-
-    def _due(self) -> tuple[str, ...]:
         connection: Any = self.connection
-        due: tuple[str, ...] = connection.due()
-        return due
+        with connection.message() as due:
+            if due:
+                super().execute(_JOINT.join(due))
 
 
-@lru_cache(maxsize=1024)
-def _parts(query: str) -> list[tuple[str, int]]:
-    """Each statement, and how many values it takes."""
-    return [(each.strip(), each.replace("%%", "").count("%s")) for each in query.split(JOINT)]
-
-
-def _type(value: Any) -> str | None:
-    if type(value) is int:
-        # As Postgres reads the digits.
-        return (
-            "integer"
-            if -_INT4 <= value < _INT4
-            else "bigint"
-            if -_INT4 << 32 <= value < _INT4 << 32
-            else None
-        )
-    return _TYPES.get(type(value)) or ("unknown" if isinstance(value, str) else None)
+def _type(value: Any) -> str:
+    """Of what `_TYPES` does not list; "" where a statement with it has no name."""
+    if type(value) is not int:
+        return "unknown" if isinstance(value, str) else ""
+    # As Postgres reads the digits.
+    return "integer" if -_INT4 <= value < _INT4 else "bigint" if -_INT4 << 32 <= value < _INT4 << 32 else ""
 
 
 _made: dict[type[Any], type[Any]] = {}

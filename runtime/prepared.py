@@ -7,29 +7,31 @@ from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cache
-from itertools import chain
 from operator import itemgetter
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from django.core.exceptions import EmptyResultSet
-from django.db import DEFAULT_DB_ALIAS, connection
+from django.db import DEFAULT_DB_ALIAS, connection, connections
 from django.db.models import QuerySet, Value
-from django.db.models.query import (
-    FlatValuesListIterable,
-    ModelIterable,
-    ValuesListIterable,
-    get_related_populators,
-)
+from django.db.models.base import ModelState
+from django.db.models.query import FlatValuesListIterable, ModelIterable, ValuesListIterable
 
 Row = TypeVar("Row")
 # Between statements that go together.
 JOINT = ";\n"
 
 
-class Repeated(str):
-    """Statements between `JOINT` that are said again and again, with other values."""
+class Statement(NamedTuple):
+    """SQL by hand."""
 
-    __slots__ = ()
+    sql: str
+    parameters: Sequence[Any] = ()
+
+
+class Repeated(str):
+    """Statements that are said again and again, with other values; as text for whoever watches Django's."""
+
+    statements: Sequence[Statement]
 
 
 _answers: ContextVar[dict[Hashable, list[Any]] | None] = ContextVar("answers of `ahead`", default=None)
@@ -46,9 +48,6 @@ class _Slot(NamedTuple):
 
     name: str
     position: int | None = None
-
-    def fill(self, values: dict[str, Any]) -> Any:
-        return values[self.name] if self.position is None else values[self.name][self.position]
 
 
 class Prepared(Generic[Row]):
@@ -77,10 +76,13 @@ class Prepared(Generic[Row]):
 
     def statement(self, values: dict[str, Any]) -> "tuple[_Query, Statement] | None":
         """What finds the rows for these values, None where there can be none."""
-        if any(value is None for value in values.values()):
-            raise TypeError("SQL compares nothing with NULL")
-        lists = {name: _padded(value) for name, value in values.items() if isinstance(value, list)}
-        lengths = frozenset((name, len(value)) for name, value in lists.items())
+        lists = {}
+        for name, value in values.items():
+            if value is None:
+                raise TypeError("SQL compares nothing with NULL")
+            if isinstance(value, list):
+                lists[name] = _padded(value)
+        lengths = frozenset([(name, len(value)) for name, value in lists.items()] if lists else ())
         if lengths not in self._queries:
             self._queries[lengths] = self._prepared(values.keys() - lists.keys(), lists)
         query = self._queries[lengths]
@@ -138,46 +140,40 @@ def ahead(*questions: Question, first: "Sequence[Question | Statement]" = ()) ->
         _answers.reset(token)
 
 
-class Statement(NamedTuple):
-    """SQL by hand."""
-
-    sql: str
-    parameters: Sequence[Any] = ()
-
-
 def at_once(*asked: Question | Statement) -> list[list[Any]]:
     """The rows that each of these finds or returns, as if it had been sent by itself."""
     if not _joins():
         return [each() if isinstance(each, Question) else _run(each) for each in asked]
-    found: list[list[Any]] = []
     ready = [
         (each.prepared.statement(each.values) if isinstance(each, Question) else (None, each))
         for each in asked
     ]
     statements = [each[1] for each in ready if each is not None]
-    if not statements:
-        return [[] for _ in asked]
-    with connection.cursor() as cursor:
-        sql = Repeated(JOINT.join(each.sql for each in statements))
-        cursor.execute(sql, tuple(chain.from_iterable(each.parameters for each in statements)))
-        # What has arrived is read without Django's wrapper, and not by `description`: either takes longer
-        # than the rows.
-        answer = cursor.cursor
-        for each in ready:
-            rows = answer.fetchall() if each and answer.pgresult.nfields else []
-            found.append(each[0].rows(rows) if each and each[0] and rows else rows)
-            if each:
-                answer.nextset()
+    answers = iter(_ask(statements) if statements else ())
+    found: list[list[Any]] = []
+    for each in ready:
+        rows = next(answers) if each else []
+        found.append(each[0].rows(rows) if each and each[0] and rows else rows)
+    return found
+
+
+def _ask(statements: Sequence[Statement]) -> list[list[Any]]:
+    """Through Django's wrapper of cursors, which knows of broken transactions, but without making one."""
+    own: Any = connections[DEFAULT_DB_ALIAS]  # `connection` looks for it with each use
+    own.close_if_health_check_failed()
+    if own.connection is None:
+        own.ensure_connection()
+    sql = Repeated(JOINT.join([each.sql for each in statements]))
+    sql.statements = statements
+    found: list[list[Any]] = own._prepare_cursor(own.connection.asking()).execute(sql)
     return found
 
 
 def behind(statement: Statement) -> None:
     """Run it with the next message of the transaction, at latest its COMMIT: nobody waits for the result."""
-    connection.ensure_connection()
-    later = getattr(connection.connection, "behind", None)
-    if later and connection.in_atomic_block:
-        with connection.cursor() as cursor:
-            later(cursor.mogrify(*statement))
+    own = connections[DEFAULT_DB_ALIAS]
+    if _joins() and own.in_atomic_block and own.connection is not None:
+        own.connection.behind(statement)
     else:
         at_once(statement)
 
@@ -206,7 +202,8 @@ class _Query:
         self._make = _maker(queryset, compiler)
 
     def filled(self, values: dict[str, Any]) -> Statement:
-        return Statement(self._sql, [each.fill(values) for each in self._slots])
+        filled = [values[name] if at is None else values[name][at] for name, at in self._slots]
+        return Statement(self._sql, filled)
 
     def rows(self, found: list[tuple[Any, ...]]) -> list[Any]:
         """What Django makes of these rows of the database."""
@@ -233,20 +230,41 @@ def _maker(queryset: "QuerySet[Any, Any]", compiler: Any) -> Callable[[Sequence[
         return lambda row: tuple(row[: compiler.col_count])
     if kind is not ModelIterable:
         raise TypeError("only objects and lists of values are prepared")
-    model, columns = queryset.model, compiler.klass_info["select_fields"]
-    names = [compiler.select[at][0].target.attname for at in columns]
-    begin, end = columns[0], columns[-1] + 1
-    # Its types are those of a later Django.
-    populators: Any = get_related_populators
-    related = populators(compiler.klass_info, compiler.select, queryset.db)
-    annotated = compiler.annotation_col_map or {}
+    make, annotated = _object_maker(compiler.klass_info, compiler.select), compiler.annotation_col_map or {}
 
-    def make(row: Sequence[Any]) -> Any:
-        made = model.from_db(DEFAULT_DB_ALIAS, names, row[begin:end])
-        for each in related:
-            each.populate(row, made)
+    def with_annotations(row: Sequence[Any]) -> Any:
+        made = make(row)
         for name, at in annotated.items():
             setattr(made, name, row[at])
+        return made
+
+    return with_annotations if annotated else make
+
+
+def _object_maker(info: dict[str, Any], select: Sequence[Any]) -> Callable[[Sequence[Any]], Any]:
+    """What makes an object of its columns, with those selected with it; None for an outer join's empty one.
+
+    As unpickling makes one: `Model.__init__` would set each field by its descriptor.
+    """
+    model, columns = info["model"], info["select_fields"]
+    names = [select[at][0].target.attname for at in columns]
+    key, begin, end = columns[names.index(model._meta.pk.attname)], columns[0], columns[-1] + 1
+    related = [
+        (each["local_setter"], each["remote_setter"], _object_maker(each, select))
+        for each in info.get("related_klass_infos", ())
+    ]
+
+    def make(row: Sequence[Any]) -> Any:
+        if row[key] is None:
+            return None
+        made = model.__new__(model)
+        made._state = state = ModelState()
+        state.adding, state.db = False, DEFAULT_DB_ALIAS
+        vars(made).update(zip(names, row[begin:end], strict=True))
+        for give, give_back, make_other in related:
+            give(made, other := make_other(row))
+            if other is not None:
+                give_back(other, made)
         return made
 
     return make

@@ -85,21 +85,35 @@ def _run(writings: Sequence[Writing]) -> None:
 
 def insertion(rows: Sequence[Model], ending: str = "") -> Statement:
     """The statement that inserts new rows of one model; ending: its SQL behind the values."""
-    table, fields, _ = _columns(type(rows[0]))
     own = connections[DEFAULT_DB_ALIAS]  # `connection` looks for it with each use
-    for row in rows:  # as `save` leaves them
-        row._state.adding, row._state.db = False, DEFAULT_DB_ALIAS
-    same = _SAME if own.vendor == "postgresql" else ()
-    values = [
-        getattr(row, field.attname)
-        if isinstance(field, same)
-        else field.get_db_prep_save(getattr(row, field.attname), own)
-        for row in rows
-        for field in fields
-    ]
-    names = ", ".join(f'"{each.column}"' for each in fields)
-    places = ", ".join([f"({', '.join(['%s'] * len(fields))})"] * len(rows))
-    return Statement(f"INSERT INTO {table} ({names}) VALUES {places} {ending}", values)  # noqa: S608
+    begin, places, fields, prepared = _inserting(type(rows[0]), own.vendor)
+    values: list[Any] = []
+    for row in rows:
+        row._state.adding, row._state.db = False, DEFAULT_DB_ALIAS  # as `save` leaves it
+        found = list(map(vars(row).__getitem__, fields))
+        for at, field in prepared:
+            found[at] = field.get_db_prep_save(found[at], own)
+        values += found
+    return Statement(f"{begin} {', '.join([places] * len(rows))} {ending}", values)
+
+
+@lru_cache(maxsize=64)
+def _inserting(model: type[Model], vendor: str) -> tuple[str, str, list[str], list[tuple[int, Any]]]:
+    """The SQL before the rows and that of one; the fields' names, and where those stand that give their values
+    another form."""
+    table, fields, _ = _columns(model)
+    same = _SAME if vendor == "postgresql" else ()
+    columns = ", ".join(f'"{each.column}"' for each in fields)
+    return (
+        f"INSERT INTO {table} ({columns}) VALUES",
+        f"({', '.join(['%s'] * len(fields))})",
+        [each.attname for each in fields],
+        [(at, each) for at, each in enumerate(fields) if not isinstance(_stored_as(each), same)],
+    )
+
+
+def _stored_as(field: Any) -> Any:
+    return field.target_field if field.is_relation else field
 
 
 def alteration(
@@ -108,7 +122,11 @@ def alteration(
     """The statement that changes the rows with these values; ending: its SQL behind them."""
     table, _, fields = _columns(model)
     own = connections[DEFAULT_DB_ALIAS]
-    values = [fields[name].get_db_prep_save(value, own) for name, value in changes.items()]
+    same = _SAME if own.vendor == "postgresql" else ()
+    values = [
+        value if isinstance(fields[name], same) else fields[name].get_db_prep_save(value, own)
+        for name, value in changes.items()
+    ]
     set_to = ", ".join(f"{fields[name].column} = %s" for name in changes)
     found = " AND ".join(f"{fields[name].column} = %s" for name in where)
     return Statement(f"UPDATE {table} SET {set_to} WHERE {found} {ending}", [*values, *where.values()])  # noqa: S608

@@ -34,7 +34,7 @@ _MAX_IDEMPOTENCY_KEY = 255
 # Beyond two windows the clock check refuses a signed request before its stored answer is looked up; the third
 # is for clocks that differ between the site's machines.
 _REPLAY_WINDOWS = 3
-_MAX_TRIES = 5
+_MAX_TRIES = 6
 _SIGNED = Prepared(lambda api_key, once_key: SignedRequest.objects.filter(api_key=api_key, once_key=once_key))
 
 
@@ -87,23 +87,29 @@ def once(
     of an internal error nothing is stored; it left nothing behind, so a repeat may try again. Answers 12009
     when an Idempotency-Key comes back with another request.
     """
-    for _ in range(_MAX_TRIES):
+    for tries in range(_MAX_TRIES):
         try:
-            return _once(request, credential, act, check)
-        except _Repeated:  # the same request at the same moment was faster; its answer is stored by now
+            return _once(request, credential, act, check, repeated=tries > 0)
+        except _Repeated:  # the same request was there before; its answer is stored by now
             continue
     raise ServiceError(ErrorCode.INTERNAL, "the request is being repeated too fast")
 
 
 def _once(
-    request: ASGIRequest, credential: Credential, act: Callable[[], Answer], check: Callable[[], None]
+    request: ASGIRequest,
+    credential: Credential,
+    act: Callable[[], Answer],
+    check: Callable[[], None],
+    *,
+    repeated: bool,
 ) -> Answer:
+    """repeated: whether to look for a stored answer. Most calls are new, and taking their rows tells."""
     signed = _Claim.signed(credential)
-    earlier = _stored(signed)
+    earlier = _stored(signed) if repeated else None
     claims = [] if earlier else [signed]
     try:
         if earlier is None and (named := _Claim.named(request, credential)):
-            earlier = _stored(named)
+            earlier = _stored(named) if repeated else None
             claims += [] if earlier else [named]
         # A refusal says nothing that the caller was not told; what was refused stays so in the same words.
         if earlier and earlier.status < HTTPStatus.BAD_REQUEST:
