@@ -173,14 +173,14 @@ def ring_everybody() -> None:
     _hub.ring()
 
 
-def events_key(organisation_id: str) -> str:
-    """What rings when there may be news in the outbox of an organisation."""
-    return f"events:{organisation_id}"
+def events_key(organisation_id: str, type: str = "") -> str:
+    """What rings when there may be news in the outbox of an organisation; type: only with such an event."""
+    return f"events:{organisation_id}:{type}" if type else f"events:{organisation_id}"
 
 
-def ring_events(organisation_id: str) -> None:
-    """Ring whoever waits for an organisation's events, once the current transaction has committed."""
-    notify([events_key(organisation_id)])
+def ring_events(organisation_id: str, type: str) -> None:
+    """Ring whoever waits for such an event of an organisation, once the current transaction has committed."""
+    notify([events_key(organisation_id), events_key(organisation_id, type)])
 
 
 def _ring(rings: Sequence[Ring]) -> None:

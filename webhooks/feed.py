@@ -11,7 +11,7 @@ write here would hold readers up.)
 SQLite has one writer at a time, who draws its numbers after it has the lock: there the newest is final.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any
@@ -20,7 +20,8 @@ from uuid import UUID
 from django.db import connection
 from django.db.models import Q, QuerySet
 
-from runtime.prepared import Prepared, Statement, at_once
+from runtime.prepared import Prepared, Question, Statement, at_once
+from webhooks.catalogue import ALL
 from webhooks.models import OutboxEvent
 
 # How many numbers, of all organisations, one read passes at most: its cost does not grow with the table.
@@ -35,19 +36,23 @@ WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted AND pid <>
 
 
 class Horizon:
-    """Up to which number the outbox is final; `waiting`: newer ones wait for transactions that still run."""
+    """Up to which number the outbox is final."""
 
     def __init__(self) -> None:
         self.final = 0
         self._pending: tuple[int, frozenset[str]] | None = None
 
-    @property
-    def waiting(self) -> bool:
-        return self._pending is not None
+    @staticmethod
+    def asked() -> list[Question | Statement]:
+        """What `advance` asks. In this order: who still writes is looked for after the newest was read."""
+        writers = [Statement(_WRITERS, [OutboxEvent._meta.db_table])]
+        return [_NEWEST.on(), *(writers if connection.vendor == "postgresql" else ())]
 
-    def advance(self) -> int:
-        """Look again; the number, which never falls."""
-        newest, writers = _newest_and_writers()
+    def advance(self, answers: Sequence[Sequence[Any]] = ()) -> int:
+        """Look again, unless the caller has `asked`; the number, which never falls."""
+        highest, *locks = answers or at_once(*self.asked())
+        newest = next(iter(highest), 0)
+        writers = frozenset(row[0] for rows in locks for row in rows)
         if self._pending is not None and not self._pending[1] & writers:
             self.final, self._pending = self._pending[0], None
         if newest > self.final:
@@ -60,10 +65,12 @@ class Horizon:
 
 @dataclass(frozen=True)
 class Batch:
-    """Events in order; reached: the number up to which there are no others that match."""
+    """Events in order; reached: the number up to which there are no others that match; held: whether more
+    wait for transactions that still run."""
 
     events: list[OutboxEvent]
     reached: int
+    held: bool
 
 
 def newest_sequence() -> int:
@@ -71,14 +78,27 @@ def newest_sequence() -> int:
     return next(iter(_NEWEST()), 0)
 
 
+def question(*, organisation_id: str, after: int, types: Collection[str], limit: int) -> Question:
+    """What `read` asks; not before the horizon has been looked at."""
+    asked = _events_of(tuple(types), limit)
+    return asked.on(organisation=UUID(organisation_id), after=after, end=after + _WINDOW)
+
+
 def read(*, organisation_id: str, after: int, until: int, types: Collection[str], limit: int) -> Batch:
     """What is final after `after`: one batch, and how far it got.
 
     until: a final number; types: names, or "family.*"; none means all.
     """
-    end = min(until, after + _WINDOW)
-    events = _events_of(tuple(types), limit)(organisation=UUID(organisation_id), after=after, end=end)
-    return Batch(events, events[-1].sequence if len(events) == limit else max(end, after))
+    found = question(organisation_id=organisation_id, after=after, types=types, limit=limit)()
+    events = [each for each in found if each.sequence <= until]
+    reached = events[-1].sequence if len(events) == limit else max(min(until, after + _WINDOW), after)
+    return Batch(events, reached, held=len(events) < len(found))
+
+
+def named(types: Collection[str]) -> list[str]:
+    """The types of the catalogue that `read` takes these for."""
+    families = tuple(each[:-1] for each in types if each.endswith(".*"))
+    return [each for each in ALL if not types or each in types or each.startswith(families)]
 
 
 @lru_cache(maxsize=64)
@@ -92,12 +112,3 @@ def _events_of(types: tuple[str, ...], limit: int) -> Prepared[OutboxEvent]:
         return rows.filter(sequence__gt=after, sequence__lte=end).order_by("sequence")[:limit]
 
     return Prepared(ask)
-
-
-def _newest_and_writers() -> tuple[int, frozenset[str]]:
-    """The highest number, and the transactions that may have drawn others by then."""
-    if connection.vendor != "postgresql":
-        return newest_sequence(), frozenset()
-    # In this order: who still writes is looked for after the newest was read, never before.
-    newest, writers = at_once(_NEWEST.on(), Statement(_WRITERS, [OutboxEvent._meta.db_table]))
-    return next(iter(newest), 0), frozenset(row[0] for row in writers)

@@ -34,7 +34,7 @@ def emit(
     )
     with transaction.atomic(savepoint=False):
         _EVENTS.add(event)
-        wakeups.ring_events(organisation_id)
+        wakeups.ring_events(organisation_id, type)
     return event
 
 

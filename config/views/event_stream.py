@@ -10,6 +10,7 @@ import re
 import time
 import weakref
 from collections.abc import AsyncIterator
+from typing import Any
 
 from django.conf import settings
 from django.core.handlers.asgi import ASGIRequest
@@ -18,7 +19,7 @@ from django.http.response import HttpResponseBase
 
 from config.layers.response_signing import key_known_to
 from runtime import stopping, wakeups
-from runtime.prepared import Prepared
+from runtime.prepared import Prepared, ahead
 from runtime.threads import in_thread
 from vaults.api import denials, rate_limit
 from vaults.api.async_view import AsyncView
@@ -97,6 +98,8 @@ class Reader:
         self._horizon = feed.Horizon()
         final = self._horizon.advance()
         last = _last_event_id(request)
+        # Whether events for it wait for transactions that still run.
+        self.held = False
         self._position = self._sent = final if last is None else last
 
     def read(self, *, check: bool) -> list[str] | None:
@@ -104,32 +107,29 @@ class Reader:
 
         check: also where there are none.
         """
-        events = self._next()
-        # After they were read: what happened once the key was revoked is not told.
-        return events if not (events or check) or self._still_allowed() else None
-
-    def _next(self) -> list[str]:
-        until = self._horizon.advance()
-        if self._position >= until:
-            return []
-        batch = feed.read(
-            organisation_id=self.organisation_id,
-            after=self._position,
-            until=until,
-            types=self._types,
-            limit=_BATCH,
-        )
-        self._position = batch.reached
+        wanted: dict[str, Any] = {
+            "organisation_id": self.organisation_id,
+            "after": self._position,
+            "types": self._types,
+            "limit": _BATCH,
+        }
+        # The key last: what happened once it was revoked is not told.
+        with ahead(feed.question(**wanted), _KEY.on(key=self.api_key.pk), first=self._horizon.asked()) as seen:
+            batch = feed.read(**wanted, until=self._horizon.advance(seen))
+            if (batch.events or check) and not self._still_allowed():
+                return None
+        self._position, self.held = batch.reached, batch.held
         return [self._shown(event) for event in batch.events]
+
+    @property
+    def keys(self) -> list[str]:
+        """What rings with the events that it reads."""
+        return [wakeups.events_key(self.organisation_id, each) for each in feed.named(self._types)]
 
     @property
     def behind(self) -> bool:
         """Whether there is more to read at once."""
         return self._position < self._horizon.final
-
-    @property
-    def recheck_s(self) -> float:
-        return _RECHECK_SOON_S if self._horizon.waiting else _RECHECK_S
 
     def _still_allowed(self) -> bool:
         """It may have been revoked, or its member's role changed."""
@@ -159,7 +159,10 @@ async def _stream(reader: Reader, slot: StreamSlot) -> AsyncIterator[str]:
     end, heartbeat = clock() + settings.QUORATE["STREAM_S"], clock() + heartbeat_s
     try:
         # Subscribed before the rows are read, so that no ring falls in between.
-        async with wakeups.subscribe(wakeups.events_key(reader.organisation_id)) as doorbell:
+        async with (
+            wakeups.subscribe(*reader.keys) as own,
+            wakeups.subscribe(wakeups.events_key(reader.organisation_id)) as anybodys,
+        ):
             yield f"retry: {RETRY_S * 1000}\n\n"
             while clock() < end and not stopping.told():
                 beat = clock() >= heartbeat
@@ -172,7 +175,8 @@ async def _stream(reader: Reader, slot: StreamSlot) -> AsyncIterator[str]:
                     yield ": heartbeat\n\n"
                     heartbeat = clock() + heartbeat_s
                 if not reader.behind:
-                    await doorbell.wait(max(0.0, min(reader.recheck_s, heartbeat - clock(), end - clock())))
+                    doorbell, seconds = (anybodys, _RECHECK_SOON_S) if reader.held else (own, _RECHECK_S)
+                    await doorbell.wait(max(0.0, min(seconds, heartbeat - clock(), end - clock())))
     finally:
         slot.release()
 

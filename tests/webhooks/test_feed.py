@@ -74,7 +74,8 @@ def test_a_lower_number_that_commits_later_is_not_passed() -> None:
         later = event().sequence
         assert first < slow < later
         assert horizon.advance() == 0
-        assert horizon.waiting
+        held = feed.read(organisation_id=ORGANISATION, after=0, until=0, types=(), limit=10)
+        assert held == feed.Batch([], 0, held=True)
     assert horizon.advance() == later
     seen = feed.read(organisation_id=ORGANISATION, after=0, until=later, types=(), limit=10)
     assert [each.sequence for each in seen.events] == [first, slow, later]
@@ -164,7 +165,7 @@ def test_many_writers_at_once_nothing_lost_nothing_doubled() -> None:
             done.set()
     for _ in itertools.repeat(None):
         position, before = read(), position
-        if position == before and not horizon.waiting:
+        if position == before and horizon.final >= feed.newest_sequence():
             break
     assert seen == sorted(committed)
     assert len(committed) > writers * each // 2
