@@ -24,7 +24,7 @@ from config.layers.programs import is_of_program  # noqa: E402
 from config.layers.request_ids import RequestIds  # noqa: E402
 from config.layers.response_signing import ResponseSigning  # noqa: E402
 from runtime import stopping  # noqa: E402
-from runtime.gathering import Gathering  # noqa: E402
+from runtime.forwarding import Forwarding  # noqa: E402
 
 
 class Site:
@@ -44,23 +44,23 @@ class Site:
             await send({"type": "websocket.close", "code": 1008})
 
 
-def _gathering() -> Gathering | None:
+def _forwarding() -> Forwarding | None:
     if not apps.is_installed("tss"):
         return None  # a relay by itself has no nodes
-    from tss.nodes.handing_in import gathering
+    from tss.nodes.handing_in import forwarding
 
-    return gathering
+    return forwarding
 
 
 async def _lifespan(receive: Receive, send: Send) -> None:
     embedded = settings.QUORATE.get("EMBEDDED_WORKER", False)
-    gathering = _gathering()
+    forwarding = _forwarding()
     while True:
         message = await receive()
         if message["type"] == "lifespan.startup":
             stopping.watch()
-            if gathering:
-                await gathering.join()
+            if forwarding:
+                forwarding.join()
             try:
                 if embedded:
                     # Production has no embedded worker and never loads it.
@@ -72,8 +72,8 @@ async def _lifespan(receive: Receive, send: Send) -> None:
                 raise
             await send({"type": "lifespan.startup.complete"})
         elif message["type"] == "lifespan.shutdown":
-            if gathering:
-                await gathering.leave()
+            if forwarding:
+                await forwarding.leave()
             if embedded:
                 from config import embedded_worker
 

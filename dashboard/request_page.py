@@ -26,6 +26,7 @@ from tss.reading.dossier import evidence, names_by_node
 from tss.reading.explain import explain
 from tss.reading.timeline import timeline
 from tss.representation import readable_tallies
+from tss.requests.approvals import approvals_of
 from tss.votes import Tally, decisions_of
 from vaults.models import ApiKey
 from wire.canonical import CanonicalError
@@ -160,7 +161,7 @@ def _own_word(meters: tuple[Meter, ...]) -> str:
 
 def _voted_by_passkey(viewer: Viewer, request: TssRequest) -> bool:
     mine = {voter.node_id for voter in request.voters.all() if viewer.owns(voter.node)}
-    return any(row.kind == SignedBy.PASSKEY and row.node_id in mine for row in request.approvals.all())
+    return any(row.kind == SignedBy.PASSKEY and row.node_id in mine for row in approvals_of(request))
 
 
 def live_ceremony_context(request: TssRequest) -> dict[str, Any]:
@@ -182,7 +183,7 @@ def meters(viewer: Viewer, request: TssRequest) -> tuple[Meter, ...]:
     """How each vote stands; reads `voters` with owners and `approvals`."""
     decisions = decisions_of(request)
     signatures: dict[str, list[Signature]] = {}
-    for row in sorted(request.approvals.all(), key=lambda row: row.received_at):
+    for row in sorted(approvals_of(request), key=lambda row: row.received_at):
         signature = Signature(row.decision, row.kind, row.reason, row.received_at)
         signatures.setdefault(row.node_id, []).append(signature)
     voters = {voter.node_id: voter for voter in request.voters.all()}

@@ -12,6 +12,7 @@ from desk.sheets import sheet
 from mpc.xpub import path_text
 from tss.documents import intent_of, policy_of
 from tss.models import Decision, RequestType, TssRequest
+from tss.requests.approvals import approvals_of
 from wire import amounts
 from wire.canonical import CanonicalError
 from wire.effects import chains
@@ -55,7 +56,7 @@ def _lines(request: TssRequest) -> Iterator[tuple[Any, ...]]:
     except (CanonicalError, WireError):
         return  # damaged, and so never signed
     names = {voter.node_id: voter.name for voter in request.voters.all()}
-    approved = {row.node_id: None for row in request.approvals.all() if row.decision == Decision.APPROVE}
+    approved = {row.node_id: None for row in approvals_of(request) if row.decision == Decision.APPROVE}
     asked = request.requester_member.name if request.requester_member else "a program"
     end = (asked, ", ".join(names.get(each, each) for each in approved), request.description, request.id)
     start = (request.created_at, request.vault.name, name_of(request.state))

@@ -6,11 +6,11 @@ The clock of the database may itself be set, and a machine may sleep: who judges
 import logging
 import threading
 import time
-from collections.abc import Sequence
 from datetime import datetime
 from typing import Any
 
 from django.db import connection
+from django.db.models import DateTimeField, Func, Value
 from django.db.models.functions import Now
 from django.utils import timezone
 
@@ -22,6 +22,8 @@ logger = logging.getLogger(__name__)
 TOLERATED_S = 5.0
 _SLOW_S = 1.0
 _REPEAT_S = 600.0
+
+_NOW = Statement("SELECT clock_timestamp()")
 
 _lock = threading.Lock()
 # The last look: the shared time, and this process's monotonic clock; the time after the last jump; and when
@@ -48,21 +50,18 @@ def now() -> datetime:
     return look()[0]
 
 
-def asked() -> Sequence[Statement]:
-    """What asks for `now` beside other questions; none where the database has no clock of its own."""
-    return (Statement("SELECT clock_timestamp()"),) if connection.vendor == "postgresql" else ()
-
-
-def told(answers: Sequence[Sequence[Any]]) -> datetime:
-    """The answer to `asked`."""
-    return next((found for [[found]] in answers), None) or timezone.now()
+def in_query() -> Any:
+    """`now` as a column of a query, to be asked beside other things."""
+    if connection.vendor == "postgresql":
+        return Func(function="clock_timestamp", output_field=DateTimeField())
+    return Value(timezone.now(), output_field=DateTimeField())
 
 
 def look() -> tuple[datetime, float]:
     """Now, and how many seconds this machine's clock is ahead of it."""
     began = time.monotonic()
     own = timezone.now()
-    found = told(at_once(*asked()))
+    found = at_once(_NOW)[0][0][0] if connection.vendor == "postgresql" else own
     ended = time.monotonic()
     if ended - began > _SLOW_S:
         return found, 0.0

@@ -16,7 +16,7 @@ from typing import Any
 from uuid import UUID
 
 import psycopg
-from psycopg import generators
+from psycopg import abc, generators
 from psycopg.adapt import Transformer
 from psycopg.errors import error_from_result
 from psycopg.postgres import types
@@ -151,7 +151,7 @@ class Connection(psycopg.Connection[Any]):
         return answer is not None and int(answer) == self.pgconn.backend_pid
 
     @cached_property
-    def _transformer(self) -> Transformer:
+    def _transformer(self) -> abc.Transformer:
         """Writes values into SQL and reads rows; it remembers each type's way."""
         _ = self._reads_times
         return Transformer(self)

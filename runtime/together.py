@@ -85,6 +85,19 @@ def _run(writings: Sequence[Writing]) -> None:
 
 def insertion(rows: Sequence[Model], ending: str = "") -> Statement:
     """The statement that inserts new rows of one model; ending: its SQL behind the values."""
+    begin, places, values = _values(rows)
+    return Statement(f"{begin} VALUES {', '.join([f'({places})'] * len(rows))} {ending}", values)
+
+
+def insertion_if(row: Model, condition: Statement, ending: str = "") -> Statement:
+    """The same for one row, provided that this query finds something."""
+    begin, places, values = _values([row])
+    sql = f"{begin} SELECT {places} WHERE EXISTS ({condition.sql}) {ending}"
+    return Statement(sql, [*values, *condition.parameters])
+
+
+def _values(rows: Sequence[Model]) -> tuple[str, str, list[Any]]:
+    """The SQL before the values, the places of one row's, and those of all."""
     own = connections[DEFAULT_DB_ALIAS]  # `connection` looks for it with each use
     begin, places, fields, prepared = _inserting(type(rows[0]), own.vendor)
     values: list[Any] = []
@@ -94,19 +107,19 @@ def insertion(rows: Sequence[Model], ending: str = "") -> Statement:
         for at, field in prepared:
             found[at] = field.get_db_prep_save(found[at], own)
         values += found
-    return Statement(f"{begin} {', '.join([places] * len(rows))} {ending}", values)
+    return begin, places, values
 
 
 @lru_cache(maxsize=64)
 def _inserting(model: type[Model], vendor: str) -> tuple[str, str, list[str], list[tuple[int, Any]]]:
-    """The SQL before the rows and that of one; the fields' names, and where those stand that give their values
-    another form."""
+    """The SQL before the rows and that of one; the fields' names, and where those stand that give their
+    values another form."""
     table, fields, _ = _columns(model)
     same = _SAME if vendor == "postgresql" else ()
     columns = ", ".join(f'"{each.column}"' for each in fields)
     return (
-        f"INSERT INTO {table} ({columns}) VALUES",
-        f"({', '.join(['%s'] * len(fields))})",
+        f"INSERT INTO {table} ({columns})",
+        ", ".join(["%s"] * len(fields)),
         [each.attname for each in fields],
         [(at, each) for at, each in enumerate(fields) if not isinstance(_stored_as(each), same)],
     )

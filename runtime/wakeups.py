@@ -14,10 +14,10 @@ import os
 import secrets
 import threading
 from collections import deque
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
 from functools import lru_cache
 from itertools import chain
-from typing import Any, TypeVar
+from typing import TypeVar
 from weakref import WeakKeyDictionary
 
 import redis
@@ -202,7 +202,7 @@ def _written(rings: Sequence[Ring]) -> str:
         for key, letter in rings
         if not letter and any(key == other for other, text in rings if text)
     ]
-    return "\n".join((_origin(), *keys, *sent, *both))
+    return "\n".join((process(), *keys, *sent, *both))
 
 
 def _read(lines: Sequence[str]) -> list[Ring]:
@@ -211,8 +211,8 @@ def _read(lines: Sequence[str]) -> list[Ring]:
     return [(each, "") for each in lines if " " not in each and each not in with_letter] + sent
 
 
-def _origin() -> str:
-    """Tells the echo of this process's own rings, which it has answered already, from those of others."""
+def process() -> str:
+    """What this process is called among all of the site."""
     return f"{os.getpid()}-{_token}"
 
 
@@ -227,41 +227,59 @@ def _listen() -> None:
     loop = asyncio.get_running_loop()
     task = _listeners.get(loop)
     if task is None or task.done():
-        _listeners[loop] = loop.create_task(_relay(settings.QUORATE["REDIS_URL"]))
+        _listeners[loop] = loop.create_task(_relay())
 
 
-async def _relay(url: str) -> None:
-    """Pass on what other processes publish, until the loop ends; reconnects while Redis is away."""
+async def _relay() -> None:
+    """Pass on what other processes publish."""
     clock = asyncio.get_running_loop().time
     rung_at = clock()
+
+    def connected(client: "redis.asyncio.Redis | None") -> None:
+        """Rings are lost while nobody listens."""
+        nonlocal rung_at
+        if client is not None or clock() - rung_at > _DEAF_S:
+            rung_at = clock()
+            _hub.ring()
+
+    await listen(CHANNEL, _pass_on, connected)
+
+
+def _pass_on(message: bytes) -> None:
+    origin, *keys = message.decode().split("\n")
+    # Its own rings this process has answered already.
+    if origin != process():
+        _hub.ring(_read(keys))
+
+
+async def listen(
+    channel: str, heard: Callable[[bytes], None], connected: "Callable[[redis.asyncio.Redis | None], None]"
+) -> None:
+    """Hear what is published there until the task is cancelled; reconnects while Redis is away.
+
+    connected: gets the client once it listens, and None each time that it fails.
+    """
+    url = settings.QUORATE["REDIS_URL"]
     while not _ending():
         try:
             # The client writes each message of protocol 3 into a log line that nobody reads.
-            async with redis.asyncio.Redis.from_url(
-                url, socket_connect_timeout=_SOCKET_TIMEOUT_S, health_check_interval=5, protocol=2
-            ) as client:
-                pubsub = client.pubsub()
-                await pubsub.subscribe(CHANNEL)
+            async with (
+                redis.asyncio.Redis.from_url(
+                    url, socket_connect_timeout=_SOCKET_TIMEOUT_S, health_check_interval=5, protocol=2
+                ) as client,
+                client.pubsub() as pubsub,
+            ):
+                await pubsub.subscribe(channel)
                 while not _ending():
-                    _pass_on(await pubsub.get_message(timeout=_SOCKET_TIMEOUT_S))
+                    match await pubsub.get_message(timeout=_SOCKET_TIMEOUT_S):
+                        case {"type": "subscribe"}:
+                            connected(client)
+                        case {"type": "message", "data": message}:
+                            heard(message)
         except (RedisError, OSError) as error:
             logger.warning("wake-ups interrupted, reconnecting: %s", error)
-            if clock() - rung_at > _DEAF_S:
-                rung_at = clock()
-                _hub.ring()
+            connected(None)
             await asyncio.sleep(_RECONNECT_S)
-
-
-def _pass_on(message: dict[str, Any] | None) -> None:
-    if message is None:
-        return
-    if message["type"] == "subscribe":
-        # Rings were lost while nobody listened.
-        _hub.ring()
-    elif message["type"] == "message":
-        origin, *keys = message["data"].decode().split("\n")
-        if origin != _origin():
-            _hub.ring(_read(keys))
 
 
 def _ending() -> bool:

@@ -12,6 +12,7 @@ from tss.models import (
     Freeze,
     Introduction,
     Message,
+    Owner,
     Participant,
     ProvedSet,
     Refusal,
@@ -138,3 +139,8 @@ class IntroductionAdmin(ReadOnlyAdmin):
 class ReportedSetAdmin(ReadOnlyAdmin):
     organisation_path = "group__vault__organisation"
     list_display = ("group", "node", "epoch", "noticed_at")
+
+
+@admin.register(Owner)
+class OwnerAdmin(ReadOnlyAdmin):
+    list_display = ("vault", "process", "leased_until", "fence")

@@ -3,7 +3,7 @@
 Parsing verifies each holder card, so the results are kept; the texts are immutable once a request is made.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import lru_cache
 
 from mpc.certificate import Certificate, Statement
@@ -41,13 +41,29 @@ def policy_of(text: str) -> VaultPolicy:
 
 def votes_of(request: TssRequest) -> tuple[Vote, ...]:
     """Who must approve the request. Raises CanonicalError or WireError."""
-    return votes(intent_of(request.intent), manifest_of(request.manifest), policy_of(request.policy))
+    return _votes(request.intent, request.manifest, request.policy)
 
 
-def cards_of(request: TssRequest) -> dict[str, HolderCard]:
+@lru_cache(maxsize=512)
+def _votes(intent: str, manifest: str, policy: str) -> tuple[Vote, ...]:
+    return votes(intent_of(intent), manifest_of(manifest), policy_of(policy))
+
+
+def cards_of(request: TssRequest) -> Mapping[str, HolderCard]:
     """Node id -> card of everybody who may decide. Raises CanonicalError or WireError."""
-    source = manifest_of(request.source_manifest) if request.source_manifest else None
-    return holder_cards(manifest_of(request.manifest), source)
+    return _cards(request.manifest, request.source_manifest)
+
+
+@lru_cache(maxsize=512)
+def _cards(manifest: str, source_manifest: str) -> Mapping[str, HolderCard]:
+    return holder_cards(manifest_of(manifest), manifest_of(source_manifest) if source_manifest else None)
+
+
+@lru_cache(maxsize=512)
+def need_passkey(manifest: str, source_manifest: str) -> frozenset[str]:
+    """Those of a request's rosters whose approval needs their passkey (R7). Raises as `cards_of`."""
+    cards = _cards(manifest, source_manifest)
+    return frozenset(node_id for node_id, card in cards.items() if card.needs_passkey)
 
 
 def any_context_of(ceremony: Ceremony) -> SessionContext | SigningContext:

@@ -3,9 +3,9 @@
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from tss.documents import cards_of, votes_of
+from tss.documents import need_passkey, votes_of
 from tss.models import Decision, SignedBy, TssRequest
-from tss.requests.approvals import approvals_of
+from tss.requests.approvals import approvals_of, voters_of
 from wire.approval import REJECT, WITHDRAW
 from wire.canonical import CanonicalError
 from wire.electorate import SOURCE, Vote
@@ -38,11 +38,11 @@ def decisions_of(request: TssRequest) -> dict[str, str]:
     given: dict[str, dict[str, str]] = {}
     for row in approvals_of(request):
         given.setdefault(row.node_id, {})[row.kind] = row.decision
-    need_passkey = _need_passkey(request)
+    by_passkey = _need_passkey(request)
     decisions = {}
     for node_id, by_kind in given.items():
         stronger = [each for each in (REJECT, WITHDRAW) if each in by_kind.values()]
-        kinds = {SignedBy.NODE, SignedBy.PASSKEY} if node_id in need_passkey else {SignedBy.NODE}
+        kinds = {SignedBy.NODE, SignedBy.PASSKEY} if node_id in by_passkey else {SignedBy.NODE}
         if stronger:
             decisions[node_id] = stronger[0]
         elif kinds <= set(by_kind):
@@ -56,11 +56,11 @@ def lacking_signatures(request: TssRequest) -> dict[str, str]:
     for row in approvals_of(request):
         if row.decision == Decision.APPROVE:
             given.setdefault(row.node_id, set()).add(row.kind)
-    need_passkey = _need_passkey(request)
+    by_passkey = _need_passkey(request)
     return {
         node_id: str(SignedBy.NODE if kinds == {SignedBy.PASSKEY} else SignedBy.PASSKEY)
         for node_id, kinds in given.items()
-        if len(kinds) == 1 and (node_id in need_passkey or kinds == {SignedBy.PASSKEY})
+        if len(kinds) == 1 and (node_id in by_passkey or kinds == {SignedBy.PASSKEY})
     }
 
 
@@ -91,9 +91,9 @@ def _tally(vote: Vote, out: Collection[str], decisions: Collection[str]) -> Tall
     return Tally(vote, counting, tuple(node_id for node_id in counting if node_id in decisions))
 
 
-def _need_passkey(request: TssRequest) -> set[str]:
+def _need_passkey(request: TssRequest) -> Collection[str]:
     try:
-        return {node_id for node_id, card in cards_of(request).items() if card.needs_passkey}
+        return need_passkey(request.manifest, request.source_manifest)
     except (CanonicalError, WireError):
         return set()  # documents that somebody spoilt: no vote of this request counts anywhere
 
@@ -102,4 +102,6 @@ def _own(request: TssRequest, vote: Vote) -> set[str]:
     """The requester's own nodes among source holders (R14); a robot owns none."""
     if vote.side != SOURCE or request.requester_member_id is None:
         return set()
-    return {voter.node_id for voter in request.voters.all() if voter.source and not voter.counts_as_source}
+    return {
+        node_id for node_id, each in voters_of(request).items() if each.source and not each.counts_as_source
+    }

@@ -114,7 +114,9 @@ class Reader:
             "limit": _BATCH,
         }
         # The key last: what happened once it was revoked is not told.
-        with ahead(feed.question(**wanted), _KEY.on(key=self.api_key.pk), first=self._horizon.asked()) as seen:
+        with ahead(
+            feed.question(**wanted), _KEY.on(key=self.api_key.pk), first=self._horizon.asked()
+        ) as seen:
             batch = feed.read(**wanted, until=self._horizon.advance(seen))
             if (batch.events or check) and not self._still_allowed():
                 return None

@@ -1,9 +1,12 @@
 """kill -9 of each process while callers ask for signatures.
 
 Nothing stands still here: nodes hear by their streams, and a kill meets requests in every step. Each request
-must end signed once, or with a reason; and afterwards the vault still signs.
+must end signed once, or with a reason; and afterwards the vault still signs. The site has two web processes,
+of which `owner` is the one that has the vault: the other has to take it over.
 """
 
+import os
+import signal
 import tempfile
 import threading
 import time
@@ -17,7 +20,7 @@ from client import ApiError, Unreachable
 from tests.campaigns.kill_matrix import MAIN, SERVERS, SETTINGS, process_of
 from tests.live.stack import Stack, running
 
-VICTIMS = (*SERVERS, *MAIN)
+VICTIMS = ("owner", *SERVERS, *MAIN)
 _CALLERS, _BEFORE_S, _AWAY_S, _AFTER_S = 4, 2.0, 2.0, 2.0
 _SCHEMES = ("ecdsa", "ed25519", "bip340")
 _PATIENCE_S = 150.0
@@ -69,6 +72,7 @@ def kill_while_signing(stack: Stack, vault_id: str, victim: str) -> str:
     callers = Callers(stack, vault_id, f"{victim} {time.time_ns()}")
     try:
         time.sleep(_BEFORE_S)
+        owner = _owner(stack)
         _kill(stack, victim)
         time.sleep(_AWAY_S)
         _restart(stack, victim)
@@ -76,6 +80,7 @@ def kill_while_signing(stack: Stack, vault_id: str, victim: str) -> str:
     finally:
         callers.stop()
     stack.wait_for(lambda: stack.sql(_OPEN) == [(0,)], f"{victim}: every request to end", _PATIENCE_S)
+    assert victim != "owner" or _owner(stack) != owner, "nobody has taken the vault over"
     assert stack.sql(_TWICE) == [], f"{victim}: a request was signed twice"
     known = set(callers.answered.values())
     for message in callers.asked:
@@ -98,12 +103,27 @@ def _is_signed(stack: Stack, request_id: str, callers: Callers) -> bool:
     return True
 
 
+def _owner(stack: Stack) -> int:
+    """The process id of the vault's owner."""
+    [(process,)] = stack.wait_for(
+        lambda: stack.sql("SELECT process FROM tss_owner WHERE process <> ''"), "an owner"
+    )
+    return int(process.partition("-")[0])
+
+
 def _kill(stack: Stack, victim: str) -> None:
+    if victim == "owner":
+        owner = _owner(stack)
+        assert os.getpgid(owner) == stack.processes.children["site"].pid
+        os.kill(owner, signal.SIGKILL)
+        return
     server = getattr(stack, victim, None) if victim in ("redis", "postgres") else None
     server.kill() if server else stack.kill(process_of(victim))
 
 
 def _restart(stack: Stack, victim: str) -> None:
+    if victim == "owner":
+        return  # the server starts another by itself
     server = getattr(stack, victim, None) if victim in ("redis", "postgres") else None
     server.start() if server else stack.restart(process_of(victim))
 
@@ -111,7 +131,7 @@ def _restart(stack: Stack, victim: str) -> None:
 def campaign(victims: tuple[str, ...], say: Callable[[str], None]) -> int:
     """How many kills broke something."""
     broken = 0
-    settings = SETTINGS | {"proxied": False, "API_RATE": "100000", "API_BURST": "100000"}
+    settings = SETTINGS | {"proxied": False, "web_processes": 2, "API_RATE": "100000", "API_BURST": "100000"}
     with (
         tempfile.TemporaryDirectory(prefix="quorate-kill-") as folder,
         running(Path(folder), **settings) as stack,

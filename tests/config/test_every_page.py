@@ -127,6 +127,7 @@ ORGANISATION = {
 SITE = {
     "audit": "auditcheckpoint checkpointwitness",
     "auth": "user",
+    "tss": "owner",
     "vaults": "rowcount signedrequest",
     "webhooks": "nodepresence",
 }

@@ -1,6 +1,5 @@
 """One table decides every transition, and each one leaves all of its rows or none."""
 
-from collections.abc import Mapping
 from itertools import product
 
 import pytest
@@ -16,6 +15,7 @@ from tss.errors import Stale
 from tss.jobs import JobKind
 from tss.models import RequestEvent, State, TssRequest
 from tss.representation import compatible_status, represent
+from tss.requests.approvals import approvals_of
 from tss.requests.lifecycle import TRANSITIONS, note, transition, with_all, with_fresh
 from vaults.errors import ErrorCode, ServiceError
 from webhooks.models import OutboxEvent
@@ -139,7 +139,7 @@ def test_what_follows_in_a_transaction_reads_what_has_changed(site: Site) -> Non
 def test_a_request_is_held_for_no_longer_than_its_step(site: Site) -> None:
     """What a step changes may wait for its end; what comes after it is read at once."""
     request = site.request()
-    with_all([request.id], len)
+    with_all([request], list)
     with atomic(), together():
         transition(request=fresh(request), to=State.CANCELLED, actor=SYSTEM)
         assert fresh(request).state == "Cancelled"
@@ -225,23 +225,23 @@ def test_a_step_is_done_again_where_a_row_is_another_than_it_read(site: Site) ->
     """Not every database can lock one."""
     request, tries = site.request(), []
 
-    def step(found: Mapping[str, TssRequest]) -> None:
-        tries.append(found)
+    def step() -> None:
+        tries.append(request.version)
         if len(tries) == 1:
             TssRequest.objects.update(version=1)
-        transition(request=found[request.id], to=State.CANCELLED, actor=SYSTEM)
+        transition(request=request, to=State.CANCELLED, actor=SYSTEM)
 
-    with_all([request.id], step)
+    with_all([request], step)
     assert (len(tries), fresh(request).state) == (2, "Cancelled")
 
 
 def test_a_step_gets_each_request_with_its_own_decisions(site: Site) -> None:
     first, second = site.request(), site.request(site.new_group())
     site.signers[0].decide(first)
-    found = with_all([first.id, second.id], lambda found: {pk: [*found[pk].approvals.all()] for pk in found})
-    assert {pk: len(decisions) for pk, decisions in found.items()} == {first.id: 1, second.id: 0}
+    found = with_all([first, second], lambda: [len(approvals_of(each)) for each in (first, second)])
+    assert found == [1, 0]
     with pytest.raises(TssRequest.DoesNotExist):
-        with_all([first.id, "none"], len)
+        with_all([first, TssRequest(id="none")], list)
 
 
 def test_audit_failure_undoes_the_transition(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

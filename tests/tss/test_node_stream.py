@@ -5,7 +5,7 @@ import json
 import os
 import signal
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
@@ -15,7 +15,7 @@ from runtime import stopping, wakeups
 from tests.tss.nodes import Signer, Site, and_close
 from tests.tss.syncing import SYNC, body, call
 from tss.models import Approval
-from tss.nodes import handing_in, stream
+from tss.nodes import stream
 from wire.canonical import canonical_bytes
 from wire.node_request import sign_request
 
@@ -123,23 +123,3 @@ def test_several_nodes_hand_in_at_once(site: Site) -> None:
     errors = [[(each["item"], each["code"]) for each in answer["errors"]] for _, answer in answers]
     assert errors == [[], [("decisions[0]", "bad_signature")], []]
     assert set(Approval.objects.values_list("node", flat=True)) == {alice.node_id, carol.node_id}
-
-
-def test_one_process_takes_what_nodes_hand_in_to_another(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The answer is the same, also where the call is refused."""
-    request = site.request()
-    alice = site.signers[0]
-    content = canonical_bytes({"decisions": [alice.decision(request)], "messages": []})
-    asked = []
-
-    async def elsewhere(question: Callable[[], bytes]) -> bytes:
-        asked.append(question())
-        return await handing_in._take(asked[-1])
-
-    monkeypatch.setattr(handing_in.gathering, "ask", elsewhere)
-    assert asyncio.run(call(alice, ITEMS, content)) == (200, {"errors": []})
-    assert asyncio.run(call(Signer("Nobody"), ITEMS, content))[0] == 401
-    status, answer = asyncio.run(call(alice, ITEMS, canonical_bytes({"decisions": []})))
-    assert (status, answer["field"]) == (400, "messages")
-    assert len(asked) == 3
-    assert Approval.objects.get().node_id == alice.node_id

@@ -6,6 +6,7 @@ Each race is run with many random interleavings (tests/tss/racing.py).
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from functools import partial
 from typing import Any
 
 import pytest
@@ -15,10 +16,11 @@ from django.utils import timezone
 from audit import services as audit
 from tests.tss.books import check_books
 from tests.tss.nodes import Signer, Site, drive, fresh
+from tests.tss.owning import Rounds, hand_in, vote
 from tests.tss.racing import FEWER_ROUNDS, ROUNDS, racers
 from tests.tss.test_signing import signing
 from tss import jobs, services
-from tss.ceremonies import driver, opening, supervisor
+from tss.ceremonies import driver, mailbox, opening, supervisor
 from tss.errors import ItemRefused
 from tss.jobs import JobKind
 from tss.models import (
@@ -364,3 +366,32 @@ def test_two_messages_for_one_slot_at_once(site: Site, rounds: int) -> None:
             assert Evidence.objects.filter(ceremony=ceremony).count() == 1
             assert fresh(ceremony.request).failed_node_ids == [alice.node_id]
             check_books(ceremony.request)
+
+
+@fewer_rounds
+def test_p06_the_owner_against_processes_that_go_by_the_rows(keyed: Site, rounds: int) -> None:
+    """What it keeps of a request and its mailbox never counts against what others write at that moment."""
+    alice, bob, carol = keyed.signers
+    with racers(3) as run:
+        for _ in range(rounds):
+            request = keyed.request(**signing())
+            vote(alice, request)
+            calls = (
+                partial(vote, bob, request),
+                deciding(alice, request, "withdraw"),
+                deciding(carol, request),
+            )
+            run.race(*calls)
+            assert one_outcome(request, "Running")
+            ceremony = request.ceremonies.get()
+            approved = request.approvals.filter(decision="approve").values_list("node", flat=True)
+            assert set(ceremony.dealers) <= set(approved)
+            for (first, one), (second, other) in Rounds.of(ceremony, keyed.participants(ceremony)).said:
+                elsewhere = partial(mailbox.store, node=second.row, data=other)
+                run.race(
+                    partial(hand_in, first, messages=[one]),
+                    elsewhere,
+                    partial(hand_in, second, messages=[other]),
+                )
+            assert one_outcome(request, "Succeeded")
+    assert audit.verify() is None

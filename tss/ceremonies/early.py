@@ -16,7 +16,7 @@ from mpc.signing import EARLY, SCHEMES, Delivery, SigningContext
 from tss.ceremonies import slots
 from tss.documents import intent_of, signing_context
 from tss.errors import REFUSALS, ItemRefused
-from tss.models import Ceremony, Decision, Message, TssRequest
+from tss.models import Decision, TssRequest
 from tss.proofs import from_base64
 from tss.requests.approvals import approvals_of
 from tss.votes import decisions_of
@@ -35,20 +35,6 @@ class FirstRound:
 
     signers: tuple[str, ...]
     envelopes: Sequence[Envelope]
-
-    def messages(self, ceremony: Ceremony) -> list[Message]:
-        """The rows that fill the mailbox with it."""
-        return [
-            Message(
-                ceremony=ceremony,
-                type=each.type,
-                round=each.round,
-                sender=each.sender,
-                recipient=each.recipient,
-                envelope=each.encode(),
-            )
-            for each in self.envelopes
-        ]
 
 
 def first_round(request: TssRequest) -> FirstRound | None:

@@ -1,33 +1,17 @@
 """The mailbox: immutable slots of signed messages (R22)."""
 
-from collections.abc import Iterable, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from audit import rationing
-from runtime.prepared import Prepared, Question
-from runtime.together import insertion
-from tss import jobs
+from tss import jobs, memory
 from tss.ceremonies import blame, evidence, rounds, slots, supervisor
 from tss.documents import any_context_of, names_of
 from tss.errors import REFUSALS, ItemRefused
-from tss.models import Ceremony, CeremonyState, Message, Participant
+from tss.memory import Mailbox
+from tss.models import Ceremony, CeremonyState, Message
 from vaults.actors import Actor
 from vaults.models import Node
 from wire.envelope import ABORT, Envelope, EnvelopeError
-
-_PLACES = Prepared(
-    lambda sessions, nodes: Participant.objects.filter(
-        ceremony__session_id__in=sessions, node__tss_node_id__in=nodes
-    ).select_related("ceremony__request")
-)
-_NEW = "ON CONFLICT DO NOTHING RETURNING ceremony_id, type, round, sender, recipient"
-
-
-def question(said: Iterable[tuple[str, Envelope]]) -> Question:
-    """What `take` asks first about envelopes; node id of each."""
-    nodes, envelopes = zip(*said, strict=True)
-    sessions = {each.session_id.hex() for each in envelopes}
-    return _PLACES.on(sessions=sorted(sessions), nodes=sorted(set(nodes)))
 
 
 def store(*, node: Node, data: bytes) -> None:
@@ -51,33 +35,29 @@ def take(said: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:
             envelopes[place] = Envelope.parse(data)
         except EnvelopeError as error:
             refused[place] = error
-    members = question((said[place][0].pk, each) for place, each in envelopes.items())() if envelopes else []
-    ceremonies = {row.ceremony_id: row.ceremony for row in members}
-    places = {(row.node_id, row.ceremony_id): ceremonies[row.ceremony_id] for row in members}
-    good: dict[int, tuple[Ceremony, Envelope]] = {}
+    kept = memory.at_hand()
+    mailboxes = kept.mailboxes(dict.fromkeys(each.session_id.hex() for each in envelopes.values()))
+    good: dict[int, tuple[Mailbox, Envelope]] = {}
     for place, envelope in envelopes.items():
         node = said[place][0]
         try:
-            ceremony = _checked(places.get((node.pk, envelope.session_id.hex())), node, envelope)
+            mailbox = _checked(mailboxes.get(envelope.session_id.hex()), node, envelope)
         except REFUSALS as error:
             refused[place] = error
         else:
-            good[place] = ceremony, envelope
-    new, complete = _put(list(good.values()))
-    for place, (ceremony, envelope) in list(good.items()):
-        slot = (ceremony.pk, *envelope.slot)
-        if slot in new:
-            new.remove(slot)  # what comes for it later in this call was not stored
-            continue
+            good[place], kept.vaults[node.pk] = (mailbox, envelope), mailbox.ceremony.vault_id
+    complete, new = _put(list(good.values()))
+    for (place, (mailbox, envelope)), is_new in zip(list(good.items()), new, strict=True):
         try:
-            _compare(ceremony, said[place][0], envelope)
+            if not is_new:
+                _compare(mailbox.ceremony, said[place][0], envelope)
         except REFUSALS as error:
             refused[place] = error
             del good[place]
     faults = _conclude(complete)
-    stored = [(said[place][0], *each) for place, each in good.items()]
-    faults |= _look_for_blame([each for each in stored if each[1].pk not in faults])
-    return refused | {place: faults[each.pk] for place, (each, _) in good.items() if each.pk in faults}
+    stored = {place: (said[place][0], each.ceremony, envelope) for place, (each, envelope) in good.items()}
+    faults |= _look_for_blame([each for each in stored.values() if each[1].pk not in faults])
+    return refused | {place: faults[each.pk] for place, (_, each, _) in stored.items() if each.pk in faults}
 
 
 def _look_for_blame(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -> dict[str, Exception]:
@@ -95,21 +75,22 @@ def _look_for_blame(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -> dict[s
     return faults
 
 
-def _conclude(complete: Sequence[Ceremony]) -> dict[str, Exception]:
+def _conclude(complete: Sequence[Mailbox]) -> dict[str, Exception]:
     """All messages are in: signatures are put together here, and certificates by a worker.
 
     Returns what went wrong with one, by its id.
     """
-    for ceremony in complete:
-        if ceremony.changes_shares:
-            jobs.ring(jobs.JobKind.DRIVE_CEREMONY, ceremony.session_id)
-    return supervisor.conclude_all([each for each in complete if not each.changes_shares])
+    for each in complete:
+        if each.ceremony.changes_shares:
+            jobs.ring(jobs.JobKind.DRIVE_CEREMONY, each.ceremony.session_id)
+    return supervisor.conclude_all([each for each in complete if not each.ceremony.changes_shares])
 
 
-def _checked(ceremony: Ceremony | None, node: Node, envelope: Envelope) -> Ceremony:
-    """The ceremony, if it takes the envelope from this node. Raises ItemRefused."""
-    if ceremony is None:
+def _checked(mailbox: Mailbox | None, node: Node, envelope: Envelope) -> Mailbox:
+    """The mailbox, if it takes the envelope from this node. Raises ItemRefused."""
+    if mailbox is None or node.pk not in mailbox.members:
         raise ItemRefused("unknown_session", "no ceremony with this session id has this node")
+    ceremony = mailbox.ceremony
     context = any_context_of(ceremony)
     # The roster is what the session id is made of; a row that somebody added makes nobody a participant.
     index = next((each.index for each in context.participants if each.node_id == node.tss_node_id), 0)
@@ -120,7 +101,7 @@ def _checked(ceremony: Ceremony | None, node: Node, envelope: Envelope) -> Cerem
     except slots.NotItsOwn as error:
         _denied(ceremony, node, error.what)
         raise
-    return ceremony
+    return mailbox
 
 
 def _denied(ceremony: Ceremony, node: Node, what: str) -> None:
@@ -133,23 +114,16 @@ def _denied(ceremony: Ceremony, node: Node, what: str) -> None:
         )
 
 
-def _put(messages: Sequence[tuple[Ceremony, Envelope]]) -> tuple[set[tuple[Any, ...]], list[Ceremony]]:
-    """Fill the slots that are free: the database decides which came first.
-
-    Returns which it filled, and ceremonies that are complete.
-    """
-    rows, moving = [], dict[str, Ceremony]()
-    for ceremony, envelope in messages:
-        if ceremony.state not in rounds.LISTENING:
-            continue
-        # Also for a repeat: the process that stored the message may have been killed before it came to this.
-        if ceremony.state == CeremonyState.STALLED or envelope.type != ABORT:
-            moving[ceremony.pk] = ceremony
-        type, round, sender, recipient = envelope.slot
-        slot = {"type": type, "round": round, "sender": sender, "recipient": recipient}
-        rows.append(Message(ceremony=ceremony, **slot, envelope=envelope.encode()))
-    complete, filled = rounds.advanced(list(moving.values()), insertion(rows, _NEW)) if rows else ([], [])
-    return set(filled), complete
+def _put(messages: Sequence[tuple[Mailbox, Envelope]]) -> tuple[list[Mailbox], list[bool]]:
+    """Fill the slots that are free; gives the ceremonies that are complete, and for each whether it was."""
+    # Also for a repeat: the process that stored the message may have been killed before it came to this.
+    moving = {
+        each.ceremony.pk: each
+        for each, envelope in messages
+        if each.ceremony.state == CeremonyState.STALLED
+        or (each.ceremony.state == CeremonyState.OPEN and envelope.type != ABORT)
+    }
+    return rounds.advanced(list(moving.values()), messages)
 
 
 def _compare(ceremony: Ceremony, node: Node, envelope: Envelope) -> None:
@@ -162,6 +136,7 @@ def _compare(ceremony: Ceremony, node: Node, envelope: Envelope) -> None:
     # Two signatures over the same content say the same thing twice.
     if first is not None and first.signed_bytes() == envelope.signed_bytes():
         return
+    ceremony.refresh_from_db(fields=["state"])
     if first is None or ceremony.state not in rounds.LISTENING:
         raise ItemRefused("closed", f"the ceremony has {ceremony.state}")
     evidence.keep_equivocation(ceremony, first, envelope)

@@ -17,11 +17,12 @@ from mpc.signing import EARLY
 from runtime import clock
 from runtime.prepared import Prepared, Question, ahead, at_once
 from runtime.together import insertion
-from tss import jobs, proofs, services, waking
+from tss import jobs, memory, proofs, services, waking
 from tss.ceremonies import attempts, rounds
 from tss.ceremonies.early import FirstRound, first_round
 from tss.documents import intent_of, session_context, signing_context
 from tss.errors import Stale
+from tss.memory import Mailbox
 from tss.models import (
     Ceremony,
     CeremonyState,
@@ -33,16 +34,17 @@ from tss.models import (
 )
 from tss.nodes import letters, reconcile
 from tss.requests import decrees, obstacles
-from tss.requests.approvals import approvals_of
+from tss.requests.approvals import approvals_of, voters_of, voters_question
 from tss.requests.lifecycle import add, transition, with_fresh
 from tss.requests.obstacles import obstacle
 from vaults import services as vaults
 from vaults.actors import Actor
+from vaults.models import Vault
+from wire.canonical import CanonicalError
+from wire.fields import WireError
 from wire.session import MAX_ATTEMPTS
 
 _DRIVER = Actor.system("driver")
-# Node id -> name and kind.
-Holders = Mapping[str, tuple[str, str]]
 # How long an approved request waits for another ceremony of its vault, or for a share set that the database
 # lacks, before it looks again; the end of that ceremony rings it earlier.
 _WAIT_S = 5
@@ -53,8 +55,8 @@ _BESIDE = Prepared(
     )
 )
 _WHAT = Prepared(lambda request: TssRequest.objects.filter(pk=request).values_list("vault", "type"))
-_HOLDERS = Prepared(
-    lambda request: Voter.objects.filter(request=request).values_list("node", "name", "node__kind")
+_NOW = Prepared(
+    lambda vault: Vault.objects.filter(pk=vault).annotate(now=clock.in_query()).values_list("now", flat=True)
 )
 
 
@@ -102,7 +104,7 @@ class _Facts:
     """
 
     now: datetime
-    holders: Holders
+    voters: Mapping[str, Voter]
     earlier: Sequence[Ceremony]
     busy: bool
     problem: str
@@ -115,25 +117,34 @@ class _Facts:
 
 def _facts(requests: Sequence[TssRequest]) -> list[_Facts]:
     """Of each; all is asked at once, before anything is changed."""
-    with ahead(*chain.from_iterable(map(_questions, requests)), first=clock.asked()) as time:
-        return [_facts_of(request, clock.told(time)) for request in requests]
+    with ahead(*questions(requests)):
+        return [_facts_of(request) for request in requests]
+
+
+def questions(requests: Sequence[TssRequest]) -> list[Question]:
+    """What their start is going to ask; nothing of one whose intent somebody has spoilt."""
+    try:
+        return list(chain.from_iterable(map(_questions, requests)))
+    except (CanonicalError, WireError):
+        return []
 
 
 def _questions(request: TssRequest) -> list[Question]:
     intent = intent_of(request.intent)
     return [
         _BESIDE.on(request=request.pk, vault=request.vault_id),
-        _HOLDERS.on(request=request.pk),
+        _NOW.on(vault=request.vault_id),
+        *voters_question(request),
         reconcile.question(request.vault_id),
         proofs.question(request, proofs.proved_with(request)),
         *obstacles.questions(request, intent),
     ]
 
 
-def _facts_of(request: TssRequest, now: datetime) -> _Facts:
+def _facts_of(request: TssRequest) -> _Facts:
     intent = intent_of(request.intent)
     ceremonies = _BESIDE(request=request.pk, vault=request.vault_id)
-    holders = {node_id: (name, kind) for node_id, name, kind in _HOLDERS(request=request.pk)}
+    [now] = _NOW(vault=request.vault_id)
     earlier = [ceremony for ceremony in ceremonies if ceremony.request_id == request.pk]
     stalled = any(each.state == CeremonyState.STALLED for each in earlier)
     # R24: signing goes on with the active set. A decree waits like a change of shares.
@@ -145,7 +156,7 @@ def _facts_of(request: TssRequest, now: datetime) -> _Facts:
     )
     return _Facts(
         now,
-        holders,
+        voters_of(request),
         earlier,
         busy=busy or bool(reconcile.problem(request.vault_id)),
         problem=problem,
@@ -214,13 +225,14 @@ def _open(
         progress_at=now,
         deadline=_deadline(now),
     )
+    members = {each.node_id: each.index for each in context.participants}
     participants = [
-        Participant(
-            ceremony=ceremony, node_id=each.node_id, index=each.index, name=facts.holders[each.node_id][0]
-        )
-        for each in context.participants
+        Participant(ceremony=ceremony, node_id=node_id, index=index, name=facts.voters[node_id].name)
+        for node_id, index in members.items()
     ]
-    messages = early.messages(ceremony) if early else []
+    mailbox, first = Mailbox(ceremony, members), early.envelopes if early else ()
+    for envelope in first:
+        mailbox.has(envelope)
 
     def rows() -> None:
         if makes_shares:
@@ -229,18 +241,16 @@ def _open(
             except IntegrityError:  # R24: another ceremony of this key opened first
                 raise Stale from None
         else:
-            for each in (ceremony, *participants, *messages):
+            for each in (ceremony, *participants, *(rounds.row(ceremony, each) for each in first)):
                 add(each)
         if intent_of(request.intent).export is not None:
             vaults.mark_exported(request.vault)
-        kinds = {each.node_id: facts.holders[each.node_id][1] for each in participants}
-        waking.wake(kinds.items(), letters.begun(ceremony, facts.documents, kinds))
+        waking.wake(members, letters.begun(ceremony, facts.documents, members))
         for approval in approvals_of(request):
             approval.early = ""  # for rows that this transaction has yet to write
-        if messages:
-            said = [(each.sender, each.recipient, bytes(each.envelope)) for each in messages]
-            indices = {each.node_id: each.index for each in participants}
-            waking.wake(kinds.items(), letters.messages(ceremony.session_id, 0, said, indices))
+        if first:
+            waking.wake(members, letters.messages(ceremony.session_id, 0, first, members))
+        transaction.on_commit(lambda: memory.at_hand().keep_mailbox(mailbox), robust=True)
 
     transition(request=request, to=State.RUNNING, actor=_DRIVER, rows=rows)
 

@@ -1,16 +1,18 @@
 """Where a ceremony stands: which rounds are complete, and who has not spoken."""
 
 from collections import Counter
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Iterable, Sequence
+from itertools import compress
 
 from django.db import connection
 
 from mpc.dealing_messages import ROUND_ACTIVATED
 from mpc.signing import SCHEMES, Delivery
 from runtime import clock
-from runtime.prepared import Prepared, Question, Statement, at_once
+from runtime.prepared import Prepared, Statement, at_once
+from runtime.together import insertion_if
 from tss import waking
+from tss.memory import Mailbox
 from tss.models import Ceremony, CeremonyState, Message
 from tss.nodes import letters
 from wire.envelope import ROUND_MESSAGE, Envelope
@@ -33,10 +35,17 @@ WHERE session_id = %s AND round = %s AND state IN (%s, %s) AND %s <= (
 RETURNING session_id
 """
 _QUEUE = "SELECT 1 FROM tss_ceremony WHERE session_id = ANY(%s) ORDER BY session_id FOR NO KEY UPDATE"
+_LISTENS = "SELECT 1 FROM tss_ceremony WHERE session_id = %s AND state IN (%s, %s)"
 _STANDS = Prepared(
     lambda ceremony: Ceremony.objects.filter(pk=ceremony).values_list("state", "round", "progress_at")
 )
-
+_ROUND = Prepared(
+    lambda ceremony, round: (
+        Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, round=round)
+        .order_by("sender")
+        .values_list("envelope", flat=True)
+    )
+)
 _PUBLIC = Prepared(
     lambda ceremony: (
         Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, recipient=0)
@@ -55,47 +64,65 @@ def advance(ceremony: Ceremony) -> bool:
     is served once this has moved past it, and never of a ceremony that failed before: so nobody can hold all
     `prepared` signatures of a ceremony that the rows call failed and not stalled.
     """
-    return bool(advanced([ceremony])[0])
+    return bool(advanced([Mailbox.of(ceremony)])[0])
 
 
 def advanced(
-    ceremonies: Sequence[Ceremony], storing: Statement | None = None
-) -> tuple[list[Ceremony], list[Any]]:
+    mailboxes: Sequence[Mailbox], storing: Sequence[tuple[Mailbox, Envelope]] = ()
+) -> tuple[list[Mailbox], list[bool]]:
     """`advance` for several at once; those whose rounds are complete.
 
-    storing: what puts new messages of theirs into the mailbox, and the rows that it returns.
+    storing: messages that go into their slots first, where these are free and the ceremony listens; gives for
+    each whether it did. The database decides which came first.
     """
-    going = [ceremony for ceremony in ceremonies if ceremony.round < ceremony.rounds]
-    asked: list[Question | Statement] = []
-    if storing:
-        # With the messages in one transaction, these would not see each other's last ones.
-        queue = Statement(_QUEUE, [sorted(each.pk for each in going)])
-        asked += [queue, storing] if going and connection.vendor == "postgresql" else [storing]
-    begins = len(asked)
-    for each in going:
-        asked += (
-            _moving(each),
-            _STANDS.on(ceremony=each.pk),
-            waking.participants(each),
-            letters.complete(each),
-        )
-    answered = at_once(*asked)
-    stored, answers = answered[:begins][-1] if storing else [], iter(answered[begins:])
-    complete = [ceremony for ceremony in ceremonies if ceremony.round >= ceremony.rounds]
-    for ceremony, moved, [stands], members, said in zip(going, *[answers] * 4, strict=True):
-        number = ceremony.round
+    going = [each for each in mailboxes if each.ceremony.round < each.ceremony.rounds]
+    complete = [each for each in mailboxes if each.ceremony.round >= each.ceremony.rounds]
+    # With the messages in one transaction, these would not see each other's last ones.
+    queues = storing and going and connection.vendor == "postgresql"
+    queue = [Statement(_QUEUE, [sorted(each.ceremony.pk for each in going)])] if queues else []
+    moves = (ask for each in going for ask in (_moving(each.ceremony), _STANDS.on(ceremony=each.ceremony.pk)))
+    answers = iter(at_once(*queue, *(_storing(*each) for each in storing), *moves)[len(queue) :])
+    stored = [bool(next(answers)) for _ in storing]
+    for mailbox, envelope in compress(storing, stored):
+        mailbox.has(envelope)
+    behind = []
+    for mailbox, moved, [stands] in zip(going, answers, answers, strict=True):
+        ceremony, number = mailbox.ceremony, mailbox.ceremony.round
         # Also where somebody else has moved it: the driver must not take it for one that is overdue.
         ceremony.state, ceremony.round, ceremony.progress_at = stands
-        if not moved:
-            continue
         ended = ceremony.round >= ceremony.rounds
-        complete += [ceremony] if ended else []
-        # Whoever signs has said all by then.
-        if ceremony.changes_shares or not ended:
-            indices = {node_id: index for node_id, _, index in members}
-            sent = letters.messages(ceremony.session_id, number, said, indices)
-            waking.wake(((node_id, kind) for node_id, kind, _ in members), sent)
-    return complete, stored
+        if moved:
+            complete += [mailbox] if ended else []
+            # Whoever signs has said all by then.
+            if ceremony.changes_shares or not ended:
+                _pass_on(mailbox, number)
+        elif storing and ceremony.round > number and not ended:
+            behind.append(mailbox)  # these messages may be of a round that it was not known to be in
+    return complete + (advanced(behind)[0] if behind else []), stored
+
+
+def row(ceremony: Ceremony, envelope: Envelope) -> Message:
+    """The envelope in its slot."""
+    type, round, sender, recipient = envelope.slot
+    slot = {"type": type, "round": round, "sender": sender, "recipient": recipient}
+    return Message(ceremony_id=ceremony.pk, **slot, envelope=envelope.encode())
+
+
+def _storing(mailbox: Mailbox, envelope: Envelope) -> Statement:
+    listens = Statement(_LISTENS, [mailbox.ceremony.pk, *LISTENING])
+    return insertion_if(row(mailbox.ceremony, envelope), listens, "ON CONFLICT DO NOTHING RETURNING id")
+
+
+def _pass_on(mailbox: Mailbox, round: int) -> None:
+    """Send the participants a round that is complete; what is for one alone is not kept after that."""
+    ceremony, said = mailbox.ceremony, mailbox.of_round(round)
+    if round in mailbox.bulky:
+        waking.wake(mailbox.members)
+    else:
+        if len(said) < expected(ceremony, round):
+            said = [Envelope.parse(bytes(each)) for each in _ROUND(ceremony=ceremony.pk, round=round)]
+        waking.wake(mailbox.members, letters.messages(ceremony.session_id, round, said, mailbox.members))
+    mailbox.envelopes = {slot: each for slot, each in mailbox.envelopes.items() if not each.recipient}
 
 
 def _moving(ceremony: Ceremony) -> Statement:
@@ -125,15 +152,12 @@ def silent(ceremony: Ceremony) -> list[int]:
     return [index for index in indices if heard[index] < wanted]
 
 
-def public(ceremony: Ceremony) -> Question:
-    """What `transcript` asks."""
-    return _PUBLIC.on(ceremony=ceremony.pk)
-
-
-def transcript(ceremony: Ceremony) -> dict[int, dict[int, bytes]]:
-    """The bodies for everybody so far: round -> sender -> body."""
+def transcript(ceremony: Ceremony, known: Iterable[Envelope] = ()) -> dict[int, dict[int, bytes]]:
+    """The bodies for everybody so far: round -> sender -> body. known: stored ones, which may be all."""
+    public = [each for each in known if not each.recipient]
+    if len(public) < ceremony.participants * DELIVERIES[ceremony.protocol].count(Delivery.BROADCAST):
+        public = [Envelope.parse(bytes(each)) for each in _PUBLIC(ceremony=ceremony.pk)]
     bodies: dict[int, dict[int, bytes]] = {number: {} for number in range(ceremony.rounds)}
-    for envelope in public(ceremony)():
-        message = Envelope.parse(bytes(envelope))
+    for message in sorted(public, key=lambda each: each.slot):
         bodies[message.round][message.sender] = message.body
     return bodies

@@ -5,7 +5,7 @@ transcript for whom to blame.
 """
 
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime
 from functools import partial
 from itertools import chain
@@ -15,7 +15,7 @@ from django.utils import timezone
 from mpc.certificate import Certificate
 from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
-from mpc.signing import Signature
+from mpc.signing import Delivery, Signature
 from runtime import clock
 from runtime.prepared import Prepared, Statement, at_once
 from runtime.together import alteration
@@ -25,8 +25,10 @@ from tss.ceremonies.attempts import NextAttempt
 from tss.ceremonies.opening import next_check, wait_again
 from tss.documents import names_of, node_ids
 from tss.errors import REFUSALS, Stale
+from tss.memory import Mailbox
 from tss.models import Ceremony, CeremonyState, ShareSet, State, TssRequest
 from tss.nodes import letters
+from tss.requests.approvals import voters_of, voters_question
 from tss.requests.lifecycle import also, alter, note, transition, with_all, with_fresh
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -101,43 +103,40 @@ def _drive(ceremony: Ceremony) -> datetime | None:
 
 def conclude_signing(ceremony: Ceremony) -> None:
     """`conclude_all` for one; raises what went wrong."""
-    for fault in conclude_all([ceremony]).values():
+    for fault in conclude_all([Mailbox(ceremony, {})]).values():
         raise fault
 
 
-def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
+def conclude_all(mailboxes: Sequence[Mailbox]) -> dict[str, Exception]:
     """End signing ceremonies whose messages are all in: with signatures, or without and with a reason.
 
     Returns what went wrong with one, by its id.
     """
+    ceremonies = [each.ceremony for each in mailboxes]
+    made: dict[Ceremony, tuple[Signature, ...]] = {}
     broken: dict[str, ProtocolAbort] = {}
     faults: dict[str, Exception] = {}
-
-    def combined(ceremony: Ceremony) -> tuple[Signature, ...] | None:
+    for each in mailboxes:
         try:
-            return signatures.combined(ceremony)
+            made[each.ceremony] = signatures.combined(each.ceremony, each.envelopes.values())
         except ProtocolAbort as error:
-            broken[ceremony.pk] = error
+            broken[each.ceremony.pk] = error
         except REFUSALS as error:
-            faults[ceremony.pk] = error
-        return None
+            faults[each.ceremony.pk] = error
 
-    def step(fresh: Mapping[str, TssRequest]) -> None:
-        for ceremony in ceremonies:
-            request, made = fresh[ceremony.request_id], combined(ceremony)
+    def step() -> None:
+        for ceremony, signed in made.items():
+            request = ceremony.request
             # Whatever ends the ceremony ends the request with it.
-            if made is None or request.state != State.RUNNING or request.attempt != ceremony.attempt:
-                continue
-            rows = partial(_keep, ceremony, request, made)
-            transition(request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)
-            told = dict(waking.holders(request.pk)())
-            waking.wake(told.items(), letters.succeeded(ceremony.session_id, request, told))
+            if request.state == State.RUNNING and request.attempt == ceremony.attempt:
+                transition(
+                    request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=partial(_keep, ceremony, signed)
+                )
+                told = voters_of(request)
+                waking.wake(told, letters.succeeded(ceremony.session_id, request, told))
 
-    if ceremonies:
-        asking = chain.from_iterable(
-            (rounds.public(each), waking.holders(each.request_id)) for each in ceremonies
-        )
-        with_all({each.request_id for each in ceremonies}, step, asking=list(asking))
+    if requests := [each.request for each in made]:
+        with_all(requests, step, asking=list(chain.from_iterable(map(voters_question, requests))))
     for ceremony in ceremonies:
         if ceremony.pk in broken:
             try:
@@ -148,12 +147,13 @@ def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
     return faults
 
 
-def _keep(ceremony: Ceremony, request: TssRequest, made: tuple[Signature, ...]) -> None:
+def _keep(ceremony: Ceremony, made: tuple[Signature, ...]) -> None:
     as_read = {"session_id": ceremony.session_id, "state": ceremony.state, "round": ceremony.round}
     alter(Ceremony, as_read, {**_SUCCEEDED, "finished_at": timezone.now()})
     # Everybody has answered them, and ECDSA's are 50 kB a signature and signer.
-    also(Statement(_PAIRWISE, [ceremony.session_id]))
-    signatures.keep(request, made)
+    if Delivery.PAIRWISE in rounds.DELIVERIES[ceremony.protocol]:
+        also(Statement(_PAIRWISE, [ceremony.session_id]))
+    signatures.keep(ceremony.request, made)
 
 
 def judged(ceremony: Ceremony, verdict: blame.Verdict, *, actor: Actor) -> None:

@@ -1,6 +1,6 @@
 """One call of a node, from authenticated bytes to rows and back. Runs in a worker thread."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -12,7 +12,7 @@ from django.utils import timezone
 from audit import log_context, rationing
 from audit import services as audit
 from runtime import clock
-from runtime.prepared import Prepared, Question, ahead
+from runtime.prepared import Prepared
 from tss import services
 from tss.builders.software import can_read
 from tss.ceremonies import evidence, mailbox, statements
@@ -29,7 +29,7 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Node
 from wire.canonical import CanonicalError, Json, parse_json
-from wire.envelope import MAX_ENVELOPE, Envelope, EnvelopeError
+from wire.envelope import MAX_ENVELOPE, EnvelopeError
 from wire.fields import Fields, WireError
 from wire.freeze import Freeze
 from wire.identity import HolderCard
@@ -45,8 +45,8 @@ _Errors = list[dict[str, str]]
 _Items = Mapping[str, Sequence[Json]]
 _Said = tuple[Node, _Items]
 _ENROLLED = Prepared(lambda node: Node.objects.select_related("organisation").filter(pk=node))
-# With what nodes sign that have called here; an id stands for its keys (R4).
-_KEYS: dict[str, bytes] = {}
+# Nodes that have called here; an id stands for its keys (R4).
+_CALLERS: dict[str, Node] = {}
 
 
 @dataclass(frozen=True)
@@ -113,7 +113,7 @@ def authenticate(call: Call) -> Node:
     except ServiceError as error:
         _denied(node, "call", error.message)
         raise
-    _KEYS[call.node_id] = bytes.fromhex(node.signing_key)
+    _CALLERS[call.node_id] = node
     return node
 
 
@@ -209,45 +209,31 @@ def hand_in(calls: Sequence[Call]) -> list[dict[str, Json] | Exception]:
     """
     answers: dict[int, dict[str, Json] | Exception] = {}
     said: dict[int, _Said] = {}
-    items = {place: found for place, call in enumerate(calls) if (found := _items_at_once(call))}
-    known = [(calls[place].node_id, each) for place, each in items.items()]
-    with ahead(*(_ENROLLED.on(node=call.node_id) for call in calls), *_questions(known)):
-        for place, call in enumerate(calls):
-            try:
-                node = _enrolled(call.node_id) if place in items else authenticate(call)
-                said[place] = node, items.get(place) or _items_of(call)
-            except ServiceError as error:
-                answers[place] = error
-        decided, stored = _decisions(list(said.values())), _messages(list(said.values()))
-    for (place, (node, _)), first, second in zip(said.items(), decided, stored, strict=True):
+    for place, call in enumerate(calls):
+        try:
+            said[place] = _known(call) or authenticate(call), _items_of(call)
+        except ServiceError as error:
+            answers[place] = error
+    decided, stored = _decisions(list(said.values())), _messages(list(said.values()))
+    for (place, (node, items)), first, second in zip(said.items(), decided, stored, strict=True):
         errors = first + second
-        answers[place] = {"errors": list[Json](errors)}
-        _note_denials(node, errors)
+        try:
+            # Rows of a node keep it enrolled; without them it may be gone, with a database that went back.
+            if len(errors) == len(items["decisions"]) + len(items["messages"]):
+                _enrolled(node.pk)
+            answers[place] = {"errors": list[Json](errors)}
+        except ServiceError as error:
+            answers[place] = error
     return [answers[place] for place in range(len(calls))]
 
 
-def _items_at_once(call: Call) -> _Items | None:
-    """The items of a node whose keys are known, before it is certain that it is still enrolled."""
-    try:
-        if key := _KEYS.get(call.node_id):
-            _check_signature(call, key)
-            return _items_of(call)
-    except ServiceError:
-        pass  # said once the node's row is there
+def _known(call: Call) -> Node | None:
+    """The node that has signed the call, if it has called before."""
+    with suppress(ServiceError):  # said once its row is read
+        if node := _CALLERS.get(call.node_id):
+            _check_signature(call, bytes.fromhex(node.signing_key))
+            return node
     return None
-
-
-def _questions(said: Sequence[tuple[str, _Items]]) -> Iterator[Question]:
-    """What is going to be asked about the items of these nodes."""
-    messages = []
-    for node_id, items in said:
-        for decision in items["decisions"]:
-            if isinstance(decision, dict) and isinstance(digest := decision.get("digest"), str):
-                yield decisions.question(node_id, digest)
-        with suppress(ItemRefused, EnvelopeError):
-            messages += [(node_id, Envelope.parse(_envelope(item))) for item in items["messages"]]
-    if messages:
-        yield mailbox.question(messages)
 
 
 def _items_of(call: Call) -> _Items:

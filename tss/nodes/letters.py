@@ -8,22 +8,12 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from runtime.prepared import Prepared, Question
 from tss import proofs
-from tss.models import Ceremony, CeremonyState, Message, TssRequest
+from tss.models import Ceremony, CeremonyState, TssRequest
 from tss.nodes import proved
 from tss.proofs import to_base64
 from vaults.models import Node
-from wire.envelope import ROUND_MESSAGE
-
-# Envelopes of a round that the ceremony has left behind: sender, recipient (0: all), bytes.
-_COMPLETE = Prepared(
-    lambda ceremony, round: (
-        Message.objects.filter(ceremony=ceremony, ceremony__round__gt=round, type=ROUND_MESSAGE, round=round)
-        .order_by("sender")
-        .values_list("sender", "recipient", "envelope")
-    )
-)
+from wire.envelope import Envelope
 
 
 def shown(request: TssRequest, nodes: Sequence[Node]) -> dict[str, str]:
@@ -53,16 +43,11 @@ def begun(ceremony: Ceremony, documents: Mapping[str, Any], nodes: Iterable[str]
     return dict.fromkeys(nodes, _written(starts=[start(ceremony, documents)]))
 
 
-def complete(ceremony: Ceremony) -> Question:
-    """What `messages` takes, once the ceremony has moved on from the round in which it is now."""
-    return _COMPLETE.on(ceremony=ceremony.pk, round=ceremony.round)
-
-
 def messages(
-    session_id: str, round: int, envelopes: Sequence[tuple[int, int, bytes]], members: Mapping[str, int]
+    session_id: str, round: int, envelopes: Iterable[Envelope], members: Mapping[str, int]
 ) -> dict[str, str]:
     """The round's messages for each participant. members: node id -> index."""
-    texts = [(sender, recipient, to_base64(bytes(envelope))) for sender, recipient, envelope in envelopes]
+    texts = [(each.sender, each.recipient, to_base64(each.encode())) for each in envelopes]
     return {
         node_id: _written(
             messages=[

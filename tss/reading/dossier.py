@@ -8,6 +8,7 @@ from tss.documents import intent_of, stored_certificate
 from tss.models import CeremonyState, Evidence, Message, Refusal, RequestType, ShareSet, State, TssRequest
 from tss.proofs import certificates, to_base64
 from tss.representation import milliseconds, represent
+from tss.requests.approvals import approvals_of
 from tss.requests.flags import flags
 from vaults.errors import wrong_state
 from vaults.models import ApiKey, GroupType, Vault
@@ -150,4 +151,4 @@ def names_by_node(request: TssRequest) -> dict[str, str]:
 
 
 def _decisions(request: TssRequest) -> list[Any]:
-    return sorted(request.approvals.all(), key=lambda row: (row.received_at, row.pk))
+    return sorted(approvals_of(request), key=lambda row: (row.received_at, row.pk))

@@ -6,8 +6,8 @@ from dataclasses import replace
 from django.utils import timezone
 
 from audit import rationing
-from runtime.prepared import Prepared, Question, ahead
-from tss import services
+from runtime.prepared import Prepared
+from tss import memory, services
 from tss.ceremonies import supervisor
 from tss.documents import cards_of
 from tss.errors import REFUSALS, ItemRefused
@@ -22,6 +22,7 @@ from tss.models import (
     Voter,
 )
 from tss.nodes import proved
+from tss.requests.approvals import voters_of
 from tss.requests.lifecycle import note, with_fresh
 from tss.requests.voting import Ballot, cast_all
 from vaults.actors import Actor
@@ -53,11 +54,6 @@ def decide(*, node: Node, value: Json) -> None:
         raise refusal
 
 
-def question(node_id: str, digest: str) -> Question:
-    """What `take` asks about each decision."""
-    return _VOTER.on(node=node_id, digest=digest)
-
-
 def take(said: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[int, Exception]:
     """Take signed decisions, each from a node. The same bytes again change nothing; only a withdrawal comes
     after an approval.
@@ -76,27 +72,30 @@ def take(said: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[i
             refused[place] = error
             approvals.pop(place, None)
     votes: dict[int, tuple[Voter, Ballot]] = {}
-    with ahead(*(question(each.node_id, each.digest.hex()) for each in approvals.values())):
-        for place, approval in approvals.items():
-            try:
-                votes[place] = _vote(said[place][0], approval, early[place] if early else "")
-            except REFUSALS as error:
-                refused[place] = error
+    kept = memory.at_hand()
+    requests = kept.requests(dict.fromkeys(each.digest.hex() for each in approvals.values()))
+    for place, approval in approvals.items():
+        node, request = said[place][0], requests.get(approval.digest.hex())
+        try:
+            voter = _voting(voters_of(request).get(node.pk) if request else None, node)
+            votes[place] = _vote(voter, approval, early[place] if early else "")
+            kept.vaults[node.pk] = voter.request.vault_id
+        except REFUSALS as error:
+            refused[place] = error
     outcomes = cast_all(list(votes.values())) if votes else []
     counted = zip(votes, outcomes, strict=True)
     return refused | {place: refusal for place, refusal in counted if refusal is not None}
 
 
-def _vote(node: Node, approval: wire_approval.Approval, early: str) -> tuple[Voter, Ballot]:
+def _vote(voter: Voter, approval: wire_approval.Approval, early: str) -> tuple[Voter, Ballot]:
     """The decision once its signature is verified. Raises ItemRefused."""
-    voter = voter_of(node, approval.digest)
     # R9: the key comes from the roster of the request, not from what the node says today.
     if not approval.verify(card_of(voter).signing_key):
         raise _not_signed(voter, approval)
     if timezone.now() >= voter.request.expires_at:
         services.expire(voter.request_id)
     return voter, Ballot(
-        actor=Actor.of_node(node),
+        actor=Actor.of_node(voter.node),
         kind=SignedBy.NODE,
         decision=approval.decision,
         time=approval.time,
@@ -159,7 +158,11 @@ def refuse(*, node: Node, value: Json) -> None:
 
 def voter_of(node: Node, digest: bytes) -> Voter:
     """The node's place in the request. Whoever has none learns nothing (P08)."""
-    voter = next(iter(_VOTER(node=node.pk, digest=digest.hex())), None)
+    return _voting(next(iter(_VOTER(node=node.pk, digest=digest.hex())), None), node)
+
+
+def _voting(voter: Voter | None, node: Node) -> Voter:
+    """Raises ItemRefused."""
     if voter is None:
         raise ItemRefused("unknown_digest", "no request with this digest asks this node")
     if not (voter.source or voter.target):

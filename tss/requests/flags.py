@@ -8,6 +8,7 @@ from typing import Any
 
 from tss.documents import intent_of
 from tss.models import OPEN_STATES, Decision, TssRequest
+from tss.requests.approvals import approvals_of
 from vaults.models import ApiKey, Member, Node
 from vaults.scopes import VOTING_ROLES
 from wire.canonical import CanonicalError
@@ -22,7 +23,7 @@ def flags(request: TssRequest) -> list[dict[str, Any]]:
 
 
 def _of_approvers(request: TssRequest) -> list[dict[str, Any]]:
-    approved = {row.node_id for row in request.approvals.all() if row.decision == Decision.APPROVE}
+    approved = {row.node_id for row in approvals_of(request) if row.decision == Decision.APPROVE}
     owned = Node.objects.filter(pk__in=approved, owner__isnull=False)
     found = []
     for node in owned.select_related("owner__user").order_by("pk"):

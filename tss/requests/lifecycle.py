@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from django.db import transaction
-from django.db.models import Model
+from django.db.models import Model, QuerySet
 from django.utils import timezone
 
 from runtime.prepared import Prepared, Question, Statement, ahead, at_once
@@ -68,12 +68,14 @@ _NO_LONGER_EARLY = "UPDATE tss_approval SET early = '' WHERE request_id = %s AND
 # Of k decisions at once one wins each time, so the last needs k tries; no process runs more at once.
 _MAX_TRIES = 64
 _FRESH = Prepared(lambda requests: TssRequest.objects.select_related("target_group").filter(pk__in=requests))
-_IN_TURN = Prepared(
-    lambda requests: (
-        TssRequest.objects.select_related("target_group")
-        .select_for_update(of=["self"], no_key=True)
-        .filter(pk__in=requests)
-        .order_by("pk")
+_IN_TURN = Prepared(lambda requests: _locked(requests).select_related("target_group"))
+# What tells whether a request is still as it was read. The time too: a database that went back to an older
+# dump gives versions anew.
+_STAMP = ("id", "version", "updated_at")
+_GROUP_STAMP = ("status", "type", "manifest_hash", "retired_at")
+_STAMPS = Prepared(
+    lambda requests: _locked(requests).values_list(
+        *_STAMP, *(f"target_group__{name}" for name in _GROUP_STAMP)
     )
 )
 # Requests whose rows this transaction has locked: nobody else changes them until it ends.
@@ -178,56 +180,87 @@ def with_fresh(
     in_turn: as `with_all`; locks: taken before it is read. Raises TssRequest.DoesNotExist; ServiceError 2000
     when the request never comes to rest.
     """
-    return _with([request_id], lambda found: step(found[request_id]), in_turn=in_turn, locks=locks)
+
+    def read_and_step() -> T:
+        rows = (_IN_TURN if in_turn else _FRESH).on(requests=[request_id])
+        *_, found, decided = at_once(*locks, rows, approvals.question([request_id]))
+        if not found:
+            raise TssRequest.DoesNotExist
+        approvals.know_approvals(found[0], decided)
+        return step(found[0])
+
+    return _tried(read_and_step, held=[request_id] if in_turn else [])
 
 
 def with_all(
-    request_ids: Collection[str],
-    step: Callable[[Mapping[str, TssRequest]], T],
+    requests: Collection[TssRequest],
+    step: Callable[[], T],
     *,
     sharing: Collection[uuid.UUID] = (),
     asking: Sequence[Question] = (),
 ) -> T:
-    """As `with_fresh`, for several requests, by id.
+    """As `with_fresh`, for several requests that the caller has: for the step each is as its row is.
 
-    Such steps of one request wait for each other, where the database can lock a row, rather than do their
-    work in vain. Not for a step that holds a vault, which others hold before the request.
+    They are read anew only where they have changed. Such steps of one request wait for each other, where the
+    database can lock a row, rather than do their work in vain. Not for a step that holds a vault, which
+    others hold before the request.
     sharing: vaults that have to stay as they are meanwhile; asking: what else the step is going to ask.
     """
     locks = [statement for each in sorted(sharing) for statement in vaults.sharing_vault(each)]
-    return _with(request_ids, step, in_turn=True, locks=locks, asking=asking)
+    ids = sorted({each.pk for each in requests})
+
+    def compare_and_step() -> T:
+        with ahead(*asking, first=(*locks, _STAMPS.on(requests=ids))) as (*_, stamps):
+            _read_anew([each for each in requests if _stamp(each) not in stamps])
+            return step()
+
+    def forget() -> None:
+        for each in requests:
+            approvals.know_approvals(each, None)
+
+    return _tried(compare_and_step, held=ids, undone=forget)
 
 
-def _with(
-    request_ids: Collection[str],
-    step: Callable[[Mapping[str, TssRequest]], T],
-    *,
-    in_turn: bool,
-    locks: Sequence[Statement],
-    asking: Sequence[Question] = (),
-) -> T:
-    ids = sorted(request_ids)
-    rows = (_IN_TURN if in_turn else _FRESH).on(requests=ids)
-    held = _held.get().union(ids if in_turn else ())
+def _tried(step: Callable[[], T], *, held: Collection[str], undone: Callable[[], None] = lambda: None) -> T:
+    """held: the requests that the step locks first; undone: after each transaction that has failed."""
     for _ in range(_MAX_TRIES):
-        token = _held.set(held)
+        token = _held.set(_held.get().union(held))
         try:
-            with (
-                transaction.atomic(),
-                changes(),
-                ahead(*asking, first=(*locks, rows, approvals.question(ids))) as (*_, found, decided),
-            ):
-                if len(found) < len(ids):
-                    raise TssRequest.DoesNotExist
-                for request in found:
-                    own = [each for each in decided if each.request_id == request.pk]
-                    approvals.know_approvals(request, own)
-                return step({request.pk: request for request in found})
-        except Stale:
-            continue
+            with transaction.atomic(), changes():
+                return step()
+        except BaseException as error:
+            undone()
+            if not isinstance(error, Stale):
+                raise
         finally:
             _held.reset(token)
     raise ServiceError(ErrorCode.INTERNAL, "the request changes too fast, try again")
+
+
+def _locked(ids: Sequence[str]) -> "QuerySet[TssRequest]":
+    return TssRequest.objects.select_for_update(of=["self"], no_key=True).filter(pk__in=ids).order_by("pk")
+
+
+def _stamp(request: TssRequest) -> tuple[Any, ...] | None:
+    """None where not all of it is known."""
+    if not approvals.knows_approvals(request):
+        return None
+    group = request.target_group
+    return *(getattr(request, name) for name in _STAMP), *(getattr(group, name) for name in _GROUP_STAMP)
+
+
+def _read_anew(requests: Sequence[TssRequest]) -> None:
+    """In their place, for whoever else has them. Raises TssRequest.DoesNotExist."""
+    if not requests:
+        return
+    ids = sorted({each.pk for each in requests})
+    found, decided = at_once(_FRESH.on(requests=ids), approvals.question(ids))
+    rows = {each.pk: each for each in found}
+    for request in requests:
+        if request.pk not in rows:
+            raise TssRequest.DoesNotExist
+        vars(request).update(vars(rows[request.pk]))
+        approvals.know_approvals(request, [each for each in decided if each.request_id == request.pk])
 
 
 @dataclass

@@ -1,9 +1,11 @@
 """What a verified decision of a holder does to its request, whoever signed it: node or passkey."""
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from itertools import compress
 from typing import Any, TypeVar
 
 from django.utils import timezone
@@ -16,7 +18,7 @@ from tss.errors import REFUSALS, ItemRefused
 from tss.models import Approval, Decision, RequestType, SignedBy, State, TssRequest, Voter
 from tss.representation import milliseconds
 from tss.requests.approvals import approvals_of, know_approvals
-from tss.requests.lifecycle import STOPPABLE, add, note, transition, with_all
+from tss.requests.lifecycle import STOPPABLE, add, alter, note, transition, with_all
 from tss.requests.obstacles import must_go_on, obstacle
 from tss.votes import tallies
 from vaults.actors import Actor
@@ -27,6 +29,8 @@ logger = logging.getLogger(__name__)
 
 # What proves a passkey's vote. Another proof of the same vote is no second vote (P18).
 _PROOF = {"authenticator_data", "client_data", "signature"}
+# Of an approval, by its withdrawal.
+_REPLACED = ("decision", "reason", "signed", "early", "received_at")
 
 
 @dataclass(frozen=True)
@@ -58,8 +62,8 @@ class _NotBegun(Exception):
 def cast(voter: Voter, ballot: Ballot, then: Callable[[], None]) -> None:
     """Count one ballot, and do `then` in the same transaction. Raises what `cast_all` gives."""
 
-    def step(fresh: Mapping[str, TssRequest]) -> None:
-        _count(fresh[voter.request_id], voter, ballot)
+    def step() -> None:
+        _count(voter.request, voter, ballot)
         then()
 
     _for_each([voter], step)
@@ -68,40 +72,49 @@ def cast(voter: Voter, ballot: Ballot, then: Callable[[], None]) -> None:
 def cast_all(votes: Sequence[tuple[Voter, Ballot]]) -> list[Exception | None]:
     """Count ballots in one transaction.
 
-    The same ballot again changes nothing, and the last approval of a Sign begins it.
-    Gives for each None or why it was refused. ItemRefused: already_decided, closed, bad_time, own_request.
+    The same ballot again changes nothing, and the last approval of a Sign begins it. Those about one request
+    share its object. Gives for each None or why it was refused. ItemRefused: already_decided, closed,
+    bad_time, own_request.
     """
 
-    def outcome(request: TssRequest, voter: Voter, ballot: Ballot) -> Exception | None:
+    def outcome(voter: Voter, ballot: Ballot) -> Exception | None:
         try:
             with together():  # what a refused one was about to write is dropped
-                _count(request, voter, ballot)
+                _count(voter.request, voter, ballot)
         except REFUSALS as refusal:
             return refusal
         return None
 
-    return _for_each(
-        [voter for voter, _ in votes],
-        lambda fresh: [outcome(fresh[each[0].request_id], *each) for each in votes],
-    )
+    voters = [voter for voter, _ in votes]
+    outcomes = _for_each(voters, lambda: [outcome(*each) for each in votes])
+    for voter in compress(voters, outcomes):
+        know_approvals(voter.request, None)  # a refused one may be among them
+    return outcomes
 
 
-def _for_each(voters: Sequence[Voter], step: Callable[[Mapping[str, TssRequest]], T]) -> T:
-    requests = {voter.request_id for voter in voters}
-    signs = {voter.request.vault_id for voter in voters if voter.request.type == RequestType.SIGN}
+def _for_each(voters: Sequence[Voter], step: Callable[[], T]) -> T:
+    coming = Counter(voter.request for voter in voters)
+    signs = [each for each in coming if each.type == RequestType.SIGN]
+    # Only a guess, which saves a message.
+    likely = [
+        each
+        for each in signs
+        if each.state == State.AWAITING_APPROVAL
+        and len(approvals_of(each)) + coming[each] >= each.approvals_needed
+    ]
 
-    def begin_too(fresh: Mapping[str, TssRequest]) -> T:
-        waited = [each for each in fresh.values() if each.state != State.APPROVED]
-        outcome = step(fresh)
-        approved = [each for each in waited if (each.type, each.state) == (RequestType.SIGN, State.APPROVED)]
-        if approved:
+    def begin_too() -> T:
+        waited = [each for each in signs if each.state != State.APPROVED]
+        outcome = step()
+        if approved := [each for each in waited if each.state == State.APPROVED]:
             _begin(approved)
         return outcome
 
     try:
-        return with_all(requests, begin_too, sharing=signs)
+        sharing = {each.vault_id for each in signs}
+        return with_all(coming, begin_too, sharing=sharing, asking=opening.questions(likely))
     except _NotBegun:
-        return with_all(requests, step)
+        return with_all(coming, step)
 
 
 def _begin(approved: Sequence[TssRequest]) -> None:
@@ -190,14 +203,15 @@ def _check_open(request: TssRequest, decision: str) -> None:
 
 def _store(request: TssRequest, voter: Voter, ballot: Ballot, earlier: Approval | None) -> None:
     others = [each for each in approvals_of(request) if each is not earlier]
-    row = earlier or Approval(request=request, node=voter.node, kind=ballot.kind)
+    row = earlier or Approval(request=request, node_id=voter.node_id, kind=ballot.kind)
     row.decision, row.reason, row.signed = ballot.decision, ballot.reason, ballot.signed
     row.early = ballot.early if request.state == State.AWAITING_APPROVAL else ""
     row.received_at = timezone.now()
     if earlier is None:
         add(row)
-    elif earlier.pk:  # else it came in the same call, and waits to be written as it is by then
-        row.save()
+    elif not row._state.adding:  # else it came in the same call, and waits to be written as it is by then
+        place = {"request": request.pk, "node": row.node_id, "kind": row.kind}
+        alter(Approval, place, {name: getattr(row, name) for name in _REPLACED})
     know_approvals(request, [*others, row])
     webhook_events.decided(request, row)
 

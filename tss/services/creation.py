@@ -9,7 +9,7 @@ from django.db import transaction
 
 from runtime.prepared import Statement, ahead
 from runtime.together import insertion
-from tss import freezes, waking
+from tss import freezes, memory, waking
 from tss.builders import BUILDERS, Draft, Wish, safety, signing
 from tss.builders.software import SINCE, Asked, newer_in
 from tss.builders.sources import own
@@ -25,7 +25,7 @@ from tss.models import (
 )
 from tss.nodes import letters, proved
 from tss.representation import milliseconds
-from tss.requests.approvals import know_approvals
+from tss.requests.approvals import know_approvals, know_voters, voters_of
 from tss.requests.lifecycle import add, changes, opened
 from tss.requests.obstacles import obstacle
 from tss.selectors import count_scope
@@ -156,11 +156,13 @@ def _announce(request: TssRequest, wish: Wish, electorate: Sequence[Voter]) -> N
     with changes():
         for voter in electorate:
             add(voter)
+        know_voters(request, electorate)
         know_approvals(request, [])
         if request.type in COMPATIBLE_TYPES:
             counts.count(count_scope(request.target_group_id))
         nodes = [voter.node for voter in electorate]
-        waking.wake(((node.pk, node.kind) for node in nodes), letters.shown(request, nodes))
+        memory.made(request, electorate)
+        waking.wake(voters_of(request), letters.shown(request, nodes))
         opened(request, wish.actor)
 
 

@@ -1,0 +1,67 @@
+"""Holders whose items go the way of POST /node/v1/items, to the owner of their vault in this process."""
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from mpc import schemes
+from signers.coordinator.transport import ITEMS_PATH
+from tests.tss.nodes import Signer
+from tests.tss.syncing import base64
+from tss.documents import signing_context_of
+from tss.models import Ceremony, TssRequest
+from tss.nodes import handing_in
+from tss.nodes.api import posted
+from tss.nodes.calls import Call
+from wire.canonical import canonical_bytes
+from wire.node_request import sign_request
+
+
+def call_of(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()) -> Call:
+    body = canonical_bytes({"decisions": list(decisions), "messages": [base64(each) for each in messages]})
+    signed = {"node_id": signer.node_id, "method": "POST", "path": ITEMS_PATH, "body": body}
+    return posted(ITEMS_PATH, sign_request(signer.sign, time=time.time_ns() // 1_000_000, **signed), body)
+
+
+def hand_in(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()) -> list[str]:
+    """The codes of what was refused."""
+    [taken] = handing_in.take([call_of(signer, decisions, messages)])
+    if isinstance(taken, Exception):
+        raise taken
+    return [each["code"] for each in taken.answer["errors"]]
+
+
+def vote(signer: Signer, request: TssRequest, decision: str = "approve") -> list[str]:
+    return hand_in(signer, [signer.decision(request, decision)])
+
+
+@dataclass
+class Rounds:
+    """All that the signers of a ceremony are going to say: by round, each with its one message."""
+
+    said: list[list[tuple[Signer, bytes]]] = field(default_factory=list)
+
+    @classmethod
+    def of(cls, ceremony: Ceremony, signers: Sequence[Signer]) -> "Rounds":
+        """For two signers."""
+        context, made = signing_context_of(ceremony), cls()
+        machines, steps = [], []
+        for signer in signers:
+            share = signer.shares[context.certificate_hash]
+            pairs = signer.pairs_of.get(context.certificate_hash)
+            machine, step = schemes.start(context, share.index, share, signer.sign, pairs=pairs)
+            machines.append(machine)
+            steps.append(step)
+        for round in range(ceremony.rounds):
+            sent = [(signer, step.outgoing[0]) for signer, step in zip(signers, steps, strict=True)]
+            made.said.append(
+                [(who, who.envelope(ceremony, round, it.body, recipient=it.to)) for who, it in sent]
+            )
+            heard = [{who.place(ceremony): it.body} for who, it in reversed(sent)]
+            steps = [machine.receive(bodies) for machine, bodies in zip(machines, heard, strict=True)]
+        return made
+
+    @property
+    def in_order(self) -> list[tuple[Signer, bytes]]:
+        return [each for round in self.said for each in round]
