@@ -145,11 +145,10 @@ def test_messages_may_each_come_by_the_owner_or_by_another_process(
                 else:
                     mailbox.store(node=signer.row, data=envelope)
         assert fresh(ceremony.request).state == "Succeeded", ways
-        (first, _), (_, of_second) = rounds.said[0]
-        told = [json.loads(each[first.node_id]) for each in letters if each.get(first.node_id)]
-        assert [each["messages"][0]["envelopes"] for each in told if "messages" in each] == [
-            [base64(of_second)]
-        ]
+        for (signer, _), (_, of_other) in zip(rounds.said[0], reversed(rounds.said[0]), strict=True):
+            told = [json.loads(each[signer.node_id]) for each in letters if each.get(signer.node_id)]
+            [round] = [each["messages"][0] for each in told if "messages" in each]
+            assert round["envelopes"] == [base64(of_other)], ways
 
 
 def test_nodes_fetch_a_round_that_is_too_large_to_keep(owned: Site, monkeypatch: pytest.MonkeyPatch) -> None:
