@@ -1,10 +1,12 @@
 """A question of one web process to another, on whatever machine, through Redis.
 
 Each listens on a channel of its own, and Redis tells who publishes whether anybody heard. Nothing rests on
-it: who gets no answer does the work itself, so work may also be done twice.
+it: who gets no answer does the work itself, so work may also be done twice. Whoever can write to Redis must
+not answer in a process's place, so each message has a MAC under the site's secret.
 """
 
 import asyncio
+import hmac
 import itertools
 import logging
 from collections.abc import Awaitable, Callable, Coroutine
@@ -12,6 +14,7 @@ from typing import Any
 
 import redis.asyncio
 from django.conf import settings
+from django.utils.crypto import salted_hmac
 from redis.exceptions import RedisError
 
 from runtime import wakeups
@@ -20,6 +23,7 @@ logger = logging.getLogger(__name__)
 
 _PREFIX = "quorate:process:"
 _QUESTION, _ANSWER = b"?", b"!"
+_MAC_SIZE = 32
 # Redis hangs up on a listener for whom some megabytes wait.
 _MAX_BYTES = 1 << 19
 # One that is killed while it works says nothing.
@@ -85,7 +89,7 @@ class Forwarding:
         if self._client is None:
             raise redis.ConnectionError("not connected")
         message = b" ".join((kind, self._name().encode(), number, content))
-        return bool(await self._client.publish(_PREFIX + process, message))
+        return bool(await self._client.publish(_PREFIX + process, _mac(process, message) + message))
 
     def _listens(self) -> bool:
         return self._client is not None
@@ -93,7 +97,11 @@ class Forwarding:
     def _connected(self, client: redis.asyncio.Redis | None) -> None:
         self._client = client
 
-    def _heard(self, message: bytes) -> None:
+    def _heard(self, said: bytes) -> None:
+        mac, message = said[:_MAC_SIZE], said[_MAC_SIZE:]
+        if not hmac.compare_digest(mac, _mac(self._name(), message)):
+            logger.warning("a message for this process is of none of this site: do all have one SECRET_KEY?")
+            return
         kind, sender, number, content = message.split(b" ", 3)
         if kind == _QUESTION:
             self._start(self._reply(sender.decode(), number, content))
@@ -110,6 +118,13 @@ class Forwarding:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+
+
+def _mac(process: str, message: bytes) -> bytes:
+    """Of a message for that process, which is never called so again, nor gives a number twice."""
+    return salted_hmac(
+        "quorate/forwarding/v1", process.encode() + b" " + message, algorithm="sha256"
+    ).digest()
 
 
 def _has_redis() -> bool:

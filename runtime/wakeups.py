@@ -246,7 +246,7 @@ async def _relay() -> None:
 
 
 def _pass_on(message: bytes) -> None:
-    origin, *keys = message.decode().split("\n")
+    origin, *keys = message.decode(errors="replace").split("\n")
     # Its own rings this process has answered already.
     if origin != process():
         _hub.ring(_read(keys))

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 from pytest_django import Settings
+from redis import Redis
 
 from runtime import forwarding
 from runtime.forwarding import Forwarding, Gone
@@ -49,6 +50,29 @@ def test_each_question_gets_its_own_answer() -> None:
             return await asyncio.gather(*(asker.ask(name, each) for each in questions))
 
     assert asyncio.run(run()) == [b"heard " + each for each in questions]
+
+
+def test_who_can_write_to_redis_answers_for_nobody_and_ends_no_listener(settings: Settings) -> None:
+    asked, forged = asyncio.Event(), asyncio.Event()
+
+    async def slow(question: bytes) -> bytes:
+        if question != b"ping":
+            asked.set()
+            await forged.wait()
+        return b"true"
+
+    async def run() -> bytes:
+        async with process() as (own, asker), process(slow) as (name, _):
+            answer = asyncio.create_task(asker.ask(name, b"?"))
+            await asked.wait()
+            false = [bytes(32) + b"! %b %b false" % (name.encode(), number) for number in asker._waiting]
+            with Redis.from_url(settings.QUORATE["REDIS_URL"]) as client:
+                for message in (*false, b"x", b"\xff" * 40):
+                    assert client.publish(f"quorate:process:{own}", message) == 1
+            forged.set()
+            return await answer
+
+    assert asyncio.run(run()) == b"true"
 
 
 def test_what_is_too_large_for_redis_is_not_asked() -> None:

@@ -78,7 +78,7 @@ def _unpacked(answer: bytes) -> Taken:
 
 
 async def _asked(question: bytes) -> bytes:
-    """A call that another process has got, as its node signed it: Redis is not believed."""
+    """A call that another process has got, as its node signed it."""
     try:
         head, _, body = question.partition(b"\n")
         asked = json.loads(head)
