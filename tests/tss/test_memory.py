@@ -24,6 +24,8 @@ from tss.models import Approval, Ceremony, Message, Owner, SigningResult, TssReq
 from tss.requests import voting
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node
+from wire.abort import Abort
+from wire.envelope import ABORT
 from wire.fields import WireError
 
 # What is kept is kept after a commit.
@@ -167,6 +169,21 @@ def test_a_ceremony_that_failed_elsewhere_takes_no_message(owned: Site) -> None:
     signer, envelope = rounds.in_order[0]
     assert hand_in(signer, messages=[envelope]) == ["closed"]
     assert not ceremony.messages.exists()
+
+
+def test_leaving_comes_too_late_also_where_the_last_message_came_elsewhere(
+    owned: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ceremony, rounds = running(owned)
+    *first, (last, envelope) = rounds.in_order
+    assert not any(hand_in(signer, messages=[each]) for signer, each in first)
+    with monkeypatch.context() as killed:
+        killed.setattr(supervisor, "conclude_all", lambda _: {})
+        mailbox.store(node=last.row, data=envelope)
+    leaving = last.envelope(ceremony, 1, Abort("deadline", "late").encode(), type=ABORT)
+    assert hand_in(last, messages=[leaving]) == []
+    drive(ceremony)
+    assert fresh(ceremony.request).state == "Succeeded"
 
 
 def test_r22_two_messages_for_a_slot_are_evidence_wherever_the_first_came(owned: Site) -> None:

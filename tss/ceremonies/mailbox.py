@@ -64,6 +64,8 @@ def _look_for_blame(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -> dict[s
     """End the ceremonies that a message speaks against; what went wrong with one, by its id."""
     faults: dict[str, Exception] = {}
     for node, ceremony, envelope in stored:
+        if envelope.type == ABORT:  # which moves nothing, so that nobody has looked where it stands
+            ceremony.refresh_from_db(fields=["state", "round"])
         if ceremony.state != CeremonyState.OPEN or ceremony.pk in faults:
             continue
         judge = blame.judge if envelope.type == ABORT else blame.complained

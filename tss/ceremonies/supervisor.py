@@ -116,7 +116,8 @@ def conclude_all(mailboxes: Sequence[Mailbox]) -> dict[str, Exception]:
     made: dict[Ceremony, tuple[Signature, ...]] = {}
     broken: dict[str, ProtocolAbort] = {}
     faults: dict[str, Exception] = {}
-    for each in mailboxes:
+    # In the order in which all lock their rows.
+    for each in sorted(mailboxes, key=lambda each: each.ceremony.pk):
         try:
             made[each.ceremony] = signatures.combined(each.ceremony, each.envelopes.values())
         except ProtocolAbort as error:
