@@ -281,16 +281,17 @@ class Node:
         self.store.unsent.note()
         # Read again: the operator may have tightened the rules during the long poll.
         moved = self._process(answer, self._current_policy()) or taken or heard
-        return moved or (not self.busy and self.signing.pairing.finish_one())
+        return moved or (not self._in_ceremony and self.signing.pairing.finish_one())
 
     @property
     def busy(self) -> bool:
         """Whether something may come at any moment that does not wait for people."""
-        return (
-            self.telling.goes_on
-            or bool(self.signing.rounds())
-            or self.store.requests.any_refused()
-            or any(record.state == RUNNING for record in self.store.sessions.listed())
+        return self.telling.goes_on or self.store.requests.any_refused() or self._in_ceremony
+
+    @property
+    def _in_ceremony(self) -> bool:
+        return bool(self.signing.rounds()) or any(
+            each.state == RUNNING for each in self.store.sessions.listed()
         )
 
     def hear(self, news: Iterable[News]) -> bool:

@@ -86,13 +86,25 @@ def test_r25_pairs_are_finished_once_after_a_restart_and_when_nothing_else_goes_
 ) -> None:
     node = unfinished.restart("a")
     with monkeypatch.context() as patch:
-        patch.setattr(Node, "busy", True)
+        patch.setattr(Node, "_in_ceremony", True)
         unfinished.sync("a")
         assert not node.sync_once(0)
     assert is_pending(unfinished, "a")
     assert node.sync_once(0)
     assert not is_pending(unfinished, "a")
     assert not node.sync_once(0)
+
+
+@pytest.mark.slow
+def test_a_refused_request_that_stays_open_keeps_no_pairs_unfinished(
+    unfinished: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    node = unfinished.nodes["a"]
+    monkeypatch.setattr(node.store.requests, "any_refused", lambda *_: True)
+    assert node.busy
+    while node.sync_once(0):
+        pass
+    assert not is_pending(unfinished, "a")
 
 
 @pytest.mark.slow
