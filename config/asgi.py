@@ -4,17 +4,24 @@ The order matters: an answer of the body cap is signed like any other, and read 
 """
 
 import asyncio
+import gc
+import logging
 import os
 from typing import Any
 
 import django
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "config.settings.production")
+# Django's set-up of logging would undo `--no-access-log`: a line for every call of every node.
+_calls = logging.getLogger("uvicorn.access")
+_logs_calls = _calls.hasHandlers()
 # Comes before anything that reads settings.
 django.setup(set_prefix=False)
+_calls.propagate = _logs_calls
 
 from django.apps import apps  # noqa: E402
 from django.conf import settings  # noqa: E402
+from django.urls import get_resolver  # noqa: E402
 
 from config.handler import Handler  # noqa: E402
 from config.layers.any_origin import AnyOrigin  # noqa: E402
@@ -52,6 +59,12 @@ def _forwarding() -> Forwarding | None:
     return forwarding
 
 
+def _load_for_good() -> None:
+    """Load all views, and let the garbage collector pass over them: it stopped every call for 0.1 s."""
+    _ = get_resolver().url_patterns
+    gc.freeze()
+
+
 async def _lifespan(receive: Receive, send: Send) -> None:
     embedded = settings.QUORATE.get("EMBEDDED_WORKER", False)
     forwarding = _forwarding()
@@ -59,6 +72,7 @@ async def _lifespan(receive: Receive, send: Send) -> None:
         message = await receive()
         if message["type"] == "lifespan.startup":
             stopping.watch()
+            _load_for_good()
             if forwarding:
                 forwarding.join()
             try:

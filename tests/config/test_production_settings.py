@@ -83,6 +83,18 @@ def test_every_program_refuses_with_one_line(program):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("wanted", [True, False])
+def test_calls_are_logged_unless_the_server_is_told_not_to(wanted):
+    script = f"""
+import logging, uvicorn
+uvicorn.Config("config.asgi:application", access_log={wanted}).load()
+print(logging.getLogger("uvicorn.access").hasHandlers())
+"""
+    done = subprocess.run(python("-c", script), env={**os.environ, **GOOD}, capture_output=True, text=True)
+    assert done.stdout == f"{wanted}\n", done.stderr
+
+
+@pytest.mark.slow
 def test_a_command_without_its_database_says_so_in_one_line():
     url = f"postgresql://quorate:secret@127.0.0.1:{free_port()}/quorate"
     environment = {**os.environ, **GOOD, "DATABASE_URL": url}
