@@ -106,8 +106,7 @@ def released(version: str) -> Program:
                     f"the released commit {commit[:7]} is not in this clone ({archive.stderr.strip()}): "
                     "git fetch --unshallow gets it"
                 )
-            with tarfile.open(f"{draft}/tree.tar") as tree:
-                tree.extractall(f"{draft}/tree", filter="data")
+            extract(Path(draft, "tree.tar"), Path(draft, "tree"))
             Path(draft, "tree").rename(folder)
     # With its tests' packages: what 0.1.0 lists for its programs alone starts no Celery worker.
     make = '. bin/_common.sh && bootstrap "$PWD" dev'
@@ -337,10 +336,17 @@ def on_postgres(folder: Path) -> Iterator[Installation]:
             yield installation
 
 
+def extract(archive: Path, folder: Path) -> None:
+    """One of the project's own archives."""
+    with tarfile.open(archive) as packed:
+        # Debian 12 has Python 3.11.2, before filters came.
+        packed.extraction_filter = getattr(tarfile, "tar_filter", None)
+        packed.extractall(folder)  # noqa: S202
+
+
 def unpack(archive: Path, folder: Path) -> None:
     """A stored state, private as its programs want it."""
-    with tarfile.open(archive) as packed:
-        packed.extractall(folder, filter="tar")
+    extract(archive, folder)
     for path in (folder, *folder.rglob("*")):
         path.chmod(0o700 if path.is_dir() else 0o600)
 

@@ -2,7 +2,6 @@
 
 import json
 import sqlite3
-import tarfile
 from contextlib import closing
 from pathlib import Path
 
@@ -10,7 +9,7 @@ import pytest
 
 from quickstart.processes import ROOT
 from signers.vault.node import open_store
-from tests.campaigns.releases import RELEASES, TODAY, Installation, unpack
+from tests.campaigns.releases import RELEASES, TODAY, Installation, extract, unpack
 from tests.campaigns.upgrade import check_demo
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -46,8 +45,7 @@ def test_a_stored_key_signs(version: str, tmp_path: Path) -> None:
 @pytest.mark.story
 @pytest.mark.parametrize("archive", DEMOS, ids=lambda path: path.name)
 def test_a_stored_demo_goes_on(archive: Path, tmp_path: Path) -> None:
-    with tarfile.open(archive) as packed:
-        packed.extractall(tmp_path, filter="tar")
+    extract(archive, tmp_path)
     demo = ("-P", "-m", "quickstart", "--exit", "--port", "0", "--state", str(tmp_path / "state"))
     assert "nothing is added" in TODAY.run(*demo)
     check_demo(tmp_path / "state")
