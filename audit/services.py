@@ -56,8 +56,7 @@ def record(
         subject=subject[:_MAX_NAME],
         detail=canonical_bytes(detail).decode(),
     )
-    with transaction.atomic(savepoint=False):
-        _ROWS.add(row)
+    _ROWS.add(row)
 
 
 def _append(rows: list[AuditRow]) -> Writing:
@@ -73,7 +72,7 @@ def _append(rows: list[AuditRow]) -> Writing:
 
 
 # Last, for whoever waits for the chain may hold rows that others need before they take their place in it.
-_ROWS = Kind(_append, place=3)
+_ROWS = Kind(_append, place=3, atomic=True)
 
 
 def probe() -> None:

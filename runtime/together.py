@@ -1,13 +1,13 @@
 """What a transaction writes at its end: all rows of a kind in one statement, all kinds in one message."""
 
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from functools import lru_cache
 from itertools import chain
 from typing import Any, Generic, TypeVar
 
-from django.db import DEFAULT_DB_ALIAS, connections
+from django.db import DEFAULT_DB_ALIAS, connections, transaction
 from django.db.models import (
     BooleanField,
     CharField,
@@ -31,18 +31,20 @@ _waiting: ContextVar[dict["Kind[Any]", list[Any]] | None] = ContextVar("rows to 
 class Kind(Generic[T]):
     """Rows that can wait for the end of their transaction.
 
-    write: several of them; place: lower ones go first.
+    write: several of them; place: lower ones go first; atomic: whether that needs a transaction.
     """
 
-    def __init__(self, write: Callable[[list[T]], Writing], *, place: int) -> None:
+    def __init__(self, write: Callable[[list[T]], Writing], *, place: int, atomic: bool = False) -> None:
         self.write = write
         self.place = place
+        self._atomic = atomic
 
     def add(self, row: T) -> None:
         """Write the row at the end of the `together` that this is in, or at once where it is in none."""
         waiting = _waiting.get()
         if waiting is None:
-            _run([self.write([row])])
+            with transaction.atomic(savepoint=False) if self._atomic else nullcontext():
+                _run([self.write([row])])
         else:
             waiting.setdefault(self, []).append(row)
 

@@ -6,7 +6,7 @@ from django.db import connection
 from django.db.models import BooleanField, Func, QuerySet, Value
 from django.db.models.functions import StrIndex, Upper
 
-from runtime.prepared import Prepared, at_once
+from runtime.prepared import Prepared, Question, ahead
 from tss.models import COMPATIBLE_TYPES, ShareSet, TssRequest
 from tss.requests import approvals
 from vaults import counts
@@ -29,11 +29,16 @@ def requests(organisation: Organisation) -> "QuerySet[TssRequest]":
     return rows.prefetch_related("approvals", "voters")
 
 
+def questions(organisation: Organisation, request_id: str) -> list[Question]:
+    """What `get_request` asks."""
+    return [_ONE.on(organisation=organisation.pk, request=request_id), approvals.question([request_id])]
+
+
 def get_request(*, organisation: Organisation, request_id: str) -> TssRequest:
     """One request of any type. Raises ServiceError 2028."""
-    found, decided = at_once(
-        _ONE.on(organisation=organisation.pk, request=request_id), approvals.question([request_id])
-    )
+    asked = questions(organisation, request_id)
+    with ahead(*asked):
+        found, decided = (each() for each in asked)
     if not found:
         raise not_found("TSS request")
     request: TssRequest = found[0]

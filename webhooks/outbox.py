@@ -3,8 +3,6 @@
 from collections.abc import Iterable
 from typing import Any
 
-from django.db import transaction
-
 from runtime import clock, wakeups, workers
 from runtime.prepared import Prepared
 from runtime.together import Kind, Writing, insertion
@@ -32,9 +30,8 @@ def emit(
     event = OutboxEvent(
         organisation_id=organisation_id, type=type, data=data, resource_version=resource_version
     )
-    with transaction.atomic(savepoint=False):
-        _EVENTS.add(event)
-        wakeups.ring_events(organisation_id, type)
+    _EVENTS.add(event)
+    wakeups.ring_events(organisation_id, type)
     return event
 
 
@@ -49,7 +46,7 @@ def _write(events: list[OutboxEvent]) -> Writing:
         address(event, [each for each in interested if event.type in each.subscribed_events])
 
 
-_EVENTS = Kind(_write, place=2)
+_EVENTS = Kind(_write, place=2, atomic=True)
 
 
 def address(event: OutboxEvent, endpoints: Iterable[WebhookEndpoint]) -> None:

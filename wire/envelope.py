@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import lru_cache
 from hashlib import sha256
 
 from mpc.encoding import HASH_SIZE, Reader, Writer, parse_record, tagged_hash
@@ -54,12 +55,9 @@ class Envelope:
         return _signed_bytes(header, self.body)
 
     def encode(self) -> bytes:
-        writer = _header(self.type, self.session_id, self.protocol, self.round, self.sender, self.recipient)
-        return (
-            writer.variable(self.body, MAX_BODY, "body")
-            .fixed(self.signature, SIGNATURE_SIZE, "signature")
-            .done()
-        )
+        header = _header(self.type, self.session_id, self.protocol, self.round, self.sender, self.recipient)
+        body = Writer().variable(self.body, MAX_BODY, "body")
+        return header + body.fixed(self.signature, SIGNATURE_SIZE, "signature").done()
 
     def verify(self, verify_key: bytes) -> bool:
         return verify_signature(verify_key, self.signed_bytes(), self.signature)
@@ -117,11 +115,13 @@ class Envelope:
         )
 
 
-def _header(type: int, session_id: bytes, protocol: str, round: int, sender: int, recipient: int) -> Writer:
+# An envelope is signed or verified, and then written.
+@lru_cache(maxsize=64, typed=True)
+def _header(type: int, session_id: bytes, protocol: str, round: int, sender: int, recipient: int) -> bytes:
     writer = Writer().u8(VERSION, "version").u8(type, "type").fixed(session_id, HASH_SIZE, "session_id")
     writer.text(protocol, MAX_PROTOCOL_NAME, "protocol").u8(round, "round")
-    return writer.u16(sender, "sender").u16(recipient, "recipient")
+    return writer.u16(sender, "sender").u16(recipient, "recipient").done()
 
 
-def _signed_bytes(header: Writer, body: bytes) -> bytes:
-    return tagged_hash(_TAG, header.done(), sha256(body).digest())
+def _signed_bytes(header: bytes, body: bytes) -> bytes:
+    return tagged_hash(_TAG, header, sha256(body).digest())

@@ -6,9 +6,11 @@ somebody else that had its name lead here could not send that.
 """
 
 from collections.abc import Awaitable, Callable
+from functools import lru_cache
 from typing import Any
 
 from asgiref.sync import iscoroutinefunction, sync_to_async
+from django.conf import settings
 from django.http import HttpRequest, HttpResponse
 from django.http.request import split_domain_port
 from django.http.response import HttpResponseBase
@@ -35,7 +37,7 @@ def answer_programs(get_response: Answer) -> Answer:
             return await get_response(request)
         if request.path_info not in _STATUS or not _asks_by_address(request):
             request.get_host()  # raises DisallowedHost, which is a 400
-        match = request.resolver_match = resolve(request.path_info)
+        match = request.resolver_match = _resolved(request.path_info, settings.ROOT_URLCONF)
         response: Any = await _answered(match, request)
         if isinstance(response, HttpResponse):
             response.headers.setdefault("Content-Length", str(len(response.content)))
@@ -43,6 +45,10 @@ def answer_programs(get_response: Answer) -> Answer:
         return answered
 
     return answer
+
+
+# Django tries one pattern after the other, and most calls go to a few paths.
+_resolved = lru_cache(maxsize=256)(resolve)
 
 
 def is_of_program(path: str) -> bool:

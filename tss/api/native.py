@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Annotated, Any
 
+from runtime.prepared import ahead
 from tss import selectors, services
 from tss.api import filters
 from tss.api.batches import asked_batch
@@ -106,10 +107,12 @@ class OneRequest(ApiView):
 
     @Operation(_READ, "One request", "Requests", answer=ref("TSSRequest"))
     def answer_get(self, call: Call, **ids: str) -> Any:
-        request = _request(call, ids)
-        if request.type != RequestType.SIGN:
-            return represent(request)
-        made = signatures.represent(request)
+        asked = ids["tss_request_id"]
+        with ahead(*selectors.questions(call.organisation, asked), signatures.question(asked)):
+            request = _request(call, ids)
+            if request.type != RequestType.SIGN:
+                return represent(request)
+            made = signatures.represent(request)
         return {**_noted(request), "signatures": made, "signed": signatures.signed(request, made)}
 
 

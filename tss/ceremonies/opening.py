@@ -227,7 +227,7 @@ def _open(
     )
     members = {each.node_id: each.index for each in context.participants}
     participants = [
-        Participant(ceremony=ceremony, node_id=node_id, index=index, name=facts.voters[node_id].name)
+        Participant(ceremony_id=ceremony.pk, node_id=node_id, index=index, name=facts.voters[node_id].name)
         for node_id, index in members.items()
     ]
     mailbox, first = Mailbox(ceremony, members), early.envelopes if early else ()

@@ -8,7 +8,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from mpc import schemes
 from mpc.signing import SCHEMES, Signature
 from mpc.xpub import path_text
-from runtime.prepared import Prepared
+from runtime.prepared import Prepared, Question
 from tss.ceremonies import rounds
 from tss.documents import intent_of, signing_context_of, source_statement
 from tss.models import Ceremony, SigningResult, State, TssRequest
@@ -42,6 +42,11 @@ def keep(request: TssRequest, signatures: tuple[Signature, ...]) -> None:
         for each in signatures
     ]
     add(SigningResult(request=request, signatures=rows))
+
+
+def question(request_id: str) -> Question:
+    """What `represent` asks; not before the request is read."""
+    return _RESULT.on(request=request_id)
 
 
 def represent(request: TssRequest) -> list[dict[str, Any]]:

@@ -5,23 +5,31 @@ listens, and the rows say the same to whoever asks.
 """
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from typing import Any
 
+from runtime.prepared import Question
 from tss import proofs
 from tss.models import Ceremony, CeremonyState, TssRequest
 from tss.nodes import proved
-from tss.proofs import to_base64
-from vaults.models import Node
+from tss.proofs import Proved, to_base64
+from tss.requests.approvals import voters_of
 from wire.envelope import Envelope
 
 
-def shown(request: TssRequest, nodes: Sequence[Node]) -> dict[str, str]:
-    """The new request, for those of the nodes that have proved all that came before it."""
-    if request.source_group_id is None:
-        return {}
+def questions(request: TssRequest) -> list[Question]:
+    """What `shown` asks."""
+    return [proofs.question(request, known) for known, _ in _alike(request)]
+
+
+def _alike(request: TssRequest) -> list[tuple[Proved, list[str]]]:
+    return proved.alike(voters_of(request), request.vault_id) if request.source_group_id else []
+
+
+def shown(request: TssRequest) -> dict[str, str]:
+    """The new request, for those of its voters that have proved all that came before it."""
     letters: dict[str, str] = {}
-    for known, node_ids in proved.alike(nodes, request.vault_id):
+    for known, node_ids in _alike(request):
         documents = proofs.documents(request, known)
         if not documents["certificates"] and not documents["decrees"]:
             letters |= dict.fromkeys(node_ids, _written(requests=[{"documents": documents}]))

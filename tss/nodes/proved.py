@@ -6,7 +6,7 @@ request by one of the codes below, and is shown everything.
 """
 
 import uuid
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -44,9 +44,9 @@ def _of_vault(node: Any, request: Any, vault: Any) -> "QuerySet[ProvedSet, tuple
 
 _PROVED = Prepared(_of_vault)
 _BY_NODE = Prepared(
-    lambda nodes, vault: ProvedSet.objects.filter(
-        node__tss_node_id__in=nodes, group__vault=vault
-    ).values_list("node", "share_set__certificate_hash", "decrees_until")
+    lambda vault: ProvedSet.objects.filter(group__vault=vault).values_list(
+        "node", "share_set__certificate_hash", "decrees_until"
+    )
 )
 # Asked with every call of a node that knows open requests.
 _SHOWN = Prepared(
@@ -73,16 +73,18 @@ def by(node: Node, request: TssRequest) -> Proved:
     return Proved(frozenset(each for each, _ in known), max(until for _, until in known))
 
 
-def of_several(nodes: Iterable[Node], vault_id: uuid.UUID) -> Question:
+def of_vault(vault_id: uuid.UUID) -> Question:
     """What `alike` asks."""
-    return _BY_NODE.on(nodes=[node.pk for node in nodes], vault=vault_id)
+    return _BY_NODE.on(vault=vault_id)
 
 
-def alike(nodes: Iterable[Node], vault_id: uuid.UUID) -> list[tuple[Proved, list[str]]]:
+def alike(node_ids: Collection[str], vault_id: uuid.UUID) -> list[tuple[Proved, list[str]]]:
     """What all of several nodes have proved of a vault; those that have proved the same sets together."""
     sets: dict[str, set[str]] = {}
     until: dict[str, datetime] = {}
-    for node_id, certificate_hash, decrees_until in of_several(nodes, vault_id)():
+    for node_id, certificate_hash, decrees_until in of_vault(vault_id)():
+        if node_id not in node_ids:
+            continue
         sets.setdefault(node_id, set()).add(certificate_hash)
         until[node_id] = max(until.get(node_id, decrees_until), decrees_until)
     groups: dict[frozenset[str], list[str]] = {}

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from django.db import transaction
-from django.db.models import Model, QuerySet
+from django.db.models import Model
 from django.utils import timezone
 
 from runtime.prepared import Prepared, Question, Statement, ahead, at_once
@@ -68,14 +68,16 @@ _NO_LONGER_EARLY = "UPDATE tss_approval SET early = '' WHERE request_id = %s AND
 # Of k decisions at once one wins each time, so the last needs k tries; no process runs more at once.
 _MAX_TRIES = 64
 _FRESH = Prepared(lambda requests: TssRequest.objects.select_related("target_group").filter(pk__in=requests))
-_IN_TURN = Prepared(lambda requests: _locked(requests).select_related("target_group"))
 # What tells whether a request is still as it was read. The time too: a database that went back to an older
 # dump gives versions anew.
 _STAMP = ("id", "version", "updated_at")
 _GROUP_STAMP = ("status", "type", "manifest_hash", "retired_at")
 _STAMPS = Prepared(
-    lambda requests: _locked(requests).values_list(
-        *_STAMP, *(f"target_group__{name}" for name in _GROUP_STAMP)
+    lambda requests: (
+        TssRequest.objects.select_for_update(of=["self"], no_key=True)
+        .filter(pk__in=requests)
+        .order_by("pk")
+        .values_list(*_STAMP, *(f"target_group__{name}" for name in _GROUP_STAMP))
     )
 )
 # Requests whose rows this transaction has locked: nobody else changes them until it ends.
@@ -171,25 +173,24 @@ def with_fresh(
     request_id: str,
     step: Callable[[TssRequest], T],
     *,
-    in_turn: bool = False,
     locks: Sequence[Statement] = (),
 ) -> T:
     """Run `step` on the fresh request in one transaction, again and again while it is Stale.
 
     The request comes with its approvals: whoever adds one changes the version, so they are as fresh as it is.
-    in_turn: as `with_all`; locks: taken before it is read. Raises TssRequest.DoesNotExist; ServiceError 2000
-    when the request never comes to rest.
+    locks: taken before it is read. Raises TssRequest.DoesNotExist; ServiceError 2000 when the request never
+    comes to rest.
     """
 
     def read_and_step() -> T:
-        rows = (_IN_TURN if in_turn else _FRESH).on(requests=[request_id])
+        rows = _FRESH.on(requests=[request_id])
         *_, found, decided = at_once(*locks, rows, approvals.question([request_id]))
         if not found:
             raise TssRequest.DoesNotExist
         approvals.know_approvals(found[0], decided)
         return step(found[0])
 
-    return _tried(read_and_step, held=[request_id] if in_turn else [])
+    return _tried(read_and_step)
 
 
 def with_all(
@@ -221,7 +222,9 @@ def with_all(
     return _tried(compare_and_step, held=ids, undone=forget)
 
 
-def _tried(step: Callable[[], T], *, held: Collection[str], undone: Callable[[], None] = lambda: None) -> T:
+def _tried(
+    step: Callable[[], T], *, held: Collection[str] = (), undone: Callable[[], None] = lambda: None
+) -> T:
     """held: the requests that the step locks first; undone: after each transaction that has failed."""
     for _ in range(_MAX_TRIES):
         token = _held.set(_held.get().union(held))
@@ -235,10 +238,6 @@ def _tried(step: Callable[[], T], *, held: Collection[str], undone: Callable[[],
         finally:
             _held.reset(token)
     raise ServiceError(ErrorCode.INTERNAL, "the request changes too fast, try again")
-
-
-def _locked(ids: Sequence[str]) -> "QuerySet[TssRequest]":
-    return TssRequest.objects.select_for_update(of=["self"], no_key=True).filter(pk__in=ids).order_by("pk")
 
 
 def _stamp(request: TssRequest) -> tuple[Any, ...] | None:
@@ -335,7 +334,7 @@ def _swapped(swap: _Swap) -> Statement:
 def _event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, Any]) -> None:
     _CHANGES.add(
         RequestEvent(
-            request=request,
+            request_id=request.pk,
             version=request.version,
             kind=kind,
             state=request.state,

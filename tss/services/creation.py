@@ -79,7 +79,8 @@ def create_request(wish: Wish) -> TssRequest:
 def _create(wish: Wish, sharing: Sequence[Statement]) -> TssRequest:
     vault_id = wish.vault.pk
     signs = (signing.question(vault_id),) if wish.type == RequestType.SIGN else ()
-    with ahead(freezes.of_vault(vault_id), safety.question(vault_id), *signs, first=sharing) as shared:
+    asking = freezes.of_vault(vault_id), safety.question(vault_id), proved.of_vault(vault_id), *signs
+    with ahead(*asking, first=sharing) as shared:
         for [(policy,)] in shared:
             wish.vault.policy = policy
         _check_creator(wish)
@@ -142,8 +143,8 @@ def _save(wish: Wish, draft: Draft) -> TssRequest | None:
     request.protocol_minimum = least_voters([_by_protocol(vote, intent) for vote in asked.votes])
     # The database decides between two callers, whichever of them looked first.
     written = insertion([request], "ON CONFLICT DO NOTHING RETURNING id")
-    asking = proved.of_several([voter.node for voter in electorate], wish.vault.pk)
-    with ahead(asking, first=[written]) as [new]:
+    know_voters(request, electorate)
+    with ahead(*letters.questions(request), first=[written]) as [new]:
         if new:
             _announce(request, wish, electorate)
             return request
@@ -156,13 +157,11 @@ def _announce(request: TssRequest, wish: Wish, electorate: Sequence[Voter]) -> N
     with changes():
         for voter in electorate:
             add(voter)
-        know_voters(request, electorate)
         know_approvals(request, [])
         if request.type in COMPATIBLE_TYPES:
             counts.count(count_scope(request.target_group_id))
-        nodes = [voter.node for voter in electorate]
         memory.made(request, electorate)
-        waking.wake(voters_of(request), letters.shown(request, nodes))
+        waking.wake(voters_of(request), letters.shown(request))
         opened(request, wish.actor)
 
 
@@ -272,8 +271,8 @@ def _electorate(request: TssRequest, wish: Wish, draft: Draft, asked: Asked) -> 
         )
     return [
         Voter(
-            request=request,
-            node=nodes[node_id],
+            request_id=request.pk,
+            node_id=node_id,
             name=asked.names[node_id],
             source=node_id in sides[SOURCE],
             target=node_id in sides[TARGET],
