@@ -44,7 +44,7 @@ def test_the_whole_product_is_there_and_nothing_beside_it(wheels):
     names = {name for name in wheels["quorate"].namelist() if ".dist-info/" not in name}
     assert {name.partition("/")[0] for name in names} == {"quorate"}
     found = {name.removeprefix("quorate/") for name in names}
-    assert found == expected | {"__init__.py", "__main__.py", "cli.py"}
+    assert found == expected | {"__init__.py", "__main__.py", "cli.py", "service_signer.py"}
 
 
 def test_a_node_has_no_part_of_the_site(wheels):
