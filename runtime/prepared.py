@@ -165,14 +165,25 @@ def _ask(statements: Sequence[Statement]) -> list[list[Any]]:
         own.ensure_connection()
     sql = Repeated(JOINT.join([each.sql for each in statements]))
     sql.statements = statements
+    if not hasattr(own.connection, "asking"):  # a command's, which is of no pool (config.command_line)
+        with own.cursor() as cursor:
+            cursor.execute(sql, [value for each in statements for value in each.parameters])
+            return [_taken(cursor) for _ in statements]
     found: list[list[Any]] = own._prepare_cursor(own.connection.asking()).execute(sql)
     return found
+
+
+def _taken(cursor: Any) -> list[Any]:
+    """The rows of the statement at which it stands; it goes on to the next."""
+    rows: list[Any] = cursor.fetchall() if cursor.description else []
+    cursor.nextset()
+    return rows
 
 
 def behind(statement: Statement) -> None:
     """Run it with the next message of the transaction, at latest its COMMIT: nobody waits for the result."""
     own = connections[DEFAULT_DB_ALIAS]
-    if _joins() and own.in_atomic_block and own.connection is not None:
+    if own.in_atomic_block and hasattr(own.connection, "behind"):
         own.connection.behind(statement)
     else:
         at_once(statement)

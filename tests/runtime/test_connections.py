@@ -2,6 +2,7 @@
 
 import uuid
 
+import psycopg
 import pytest
 from django.db import DataError, IntegrityError, connection
 from django.db.transaction import atomic
@@ -94,6 +95,23 @@ def test_behind_a_pooler_nothing_has_a_name(monkeypatch: pytest.MonkeyPatch) -> 
     for _ in range(3):
         assert at_once(Statement("SELECT upper(%s)", ["four"])) == [[("FOUR",)]]
     assert known_to_the_server("upper") == 0
+
+
+@postgres
+def test_a_connection_without_a_pool_takes_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
+    """As commands have."""
+    connection.close()
+    with monkeypatch.context() as patch:
+        patch.delitem(connection.settings_dict["OPTIONS"], "pool")
+        try:
+            with atomic():
+                add("first")
+                asked = Statement("SELECT 7 %% %s", [4]), Statement("RESET jit"), Statement("SELECT 7 %% 5")
+                assert at_once(*asked) == [[(3,)], [], [(2,)]]
+                assert type(connection.connection) is psycopg.Connection
+        finally:
+            connection.close()
+    assert names() == ["first"]
 
 
 def test_one_that_fails_undoes_it() -> None:
