@@ -16,7 +16,7 @@ from audit.chain import GENESIS, Entry, entry_hash, walk
 from audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
 from audit.selectors import entries, entry_of, head, newest_checkpoint, verify
 from runtime.prepared import Prepared, Statement, behind
-from runtime.together import Kind, Writing, insertion
+from runtime.together import Kind, Writing, insertion, new
 from wire.canonical import canonical_bytes
 from wire.checkpoint import MAX_LINKS, SEEN, Checkpoint, Witness
 
@@ -48,7 +48,8 @@ def record(
     Call it last, or in a block of runtime.together: from here to the commit every other writer of the chain
     waits. detail: JSON without secrets.
     """
-    row = AuditRow(
+    row = new(
+        AuditRow,
         time=time.time_ns() // 1_000_000,
         organisation_id=organisation_id,
         actor=actor[:_MAX_NAME],

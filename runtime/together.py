@@ -17,10 +17,12 @@ from django.db.models import (
     TextField,
     UUIDField,
 )
+from django.db.models.base import ModelState
 
 from runtime.prepared import Question, Statement, at_once
 
 T = TypeVar("T")
+M = TypeVar("M", bound=Model)
 # What writing a kind of rows asks of the database, step by step; each time it gets the answers.
 Writing = Generator[Sequence[Question | Statement], list[list[Any]], None]
 # Fields whose values psycopg takes as they are; most are of these, and to ask each takes longer.
@@ -83,6 +85,19 @@ def _run(writings: Sequence[Writing]) -> None:
             own, answers = answers[: len(asked)], answers[len(asked) :]
             with suppress(StopIteration):
                 steps.append((writing, writing.send(own)))
+
+
+def new(model: type[M], **values: Any) -> M:
+    """As `model(**values)`, with values as columns hold them: for rows of which each request has several."""
+    made = model.__new__(model)
+    made._state = ModelState()
+    fields = model._meta.concrete_fields
+    vars(made).update(
+        {each.attname: each.get_default() for each in fields if each.attname not in values}, **values
+    )
+    if len(vars(made)) != len(fields) + 1:
+        raise TypeError(f"{model.__name__} has no column for one of {', '.join(values)}")
+    return made
 
 
 def insertion(rows: Sequence[Model], ending: str = "") -> Statement:

@@ -5,7 +5,8 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from runtime.prepared import Statement
-from runtime.together import Kind, Writing, together
+from runtime.together import Kind, Writing, new, together
+from vaults.models import Organisation
 
 pytestmark = pytest.mark.embedded
 
@@ -53,3 +54,15 @@ def test_a_block_that_fails_drops_its_rows(db: None) -> None:
     with pytest.raises(KeyError):
         fail()
     assert written == [1]
+
+
+def test_a_new_row_is_as_django_makes_it(db: None) -> None:
+    made, plain = new(Organisation, name="Acme"), Organisation(name="Acme")
+    own = {"_state", "id", "created_at"}
+    assert {name: vars(made)[name] for name in vars(plain).keys() - own} == {
+        name: value for name, value in vars(plain).items() if name not in own
+    }
+    made.save()
+    assert Organisation.objects.get().pk == made.pk != new(Organisation).pk
+    with pytest.raises(TypeError, match="nmae"):
+        new(Organisation, nmae="Acme")

@@ -16,7 +16,7 @@ from django.db.models import Q
 from mpc.signing import EARLY
 from runtime import clock
 from runtime.prepared import Prepared, Question, ahead, at_once
-from runtime.together import insertion
+from runtime.together import insertion, new
 from tss import jobs, memory, proofs, services, waking
 from tss.ceremonies import attempts, rounds
 from tss.ceremonies.early import FirstRound, first_round
@@ -227,7 +227,13 @@ def _open(
     )
     members = {each.node_id: each.index for each in context.participants}
     participants = [
-        Participant(ceremony_id=ceremony.pk, node_id=node_id, index=index, name=facts.voters[node_id].name)
+        new(
+            Participant,
+            ceremony_id=ceremony.pk,
+            node_id=node_id,
+            index=index,
+            name=facts.voters[node_id].name,
+        )
         for node_id, index in members.items()
     ]
     mailbox, first = Mailbox(ceremony, members), early.envelopes if early else ()

@@ -17,7 +17,7 @@ from django.db.models import Model
 from django.utils import timezone
 
 from runtime.prepared import Prepared, Question, Statement, ahead, at_once
-from runtime.together import Kind, Writing, alteration, insertion, together
+from runtime.together import Kind, Writing, alteration, insertion, new, together
 from tss import jobs
 from tss.errors import Stale
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
@@ -333,7 +333,8 @@ def _swapped(swap: _Swap) -> Statement:
 
 def _event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, Any]) -> None:
     _CHANGES.add(
-        RequestEvent(
+        new(
+            RequestEvent,
             request_id=request.pk,
             version=request.version,
             kind=kind,

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from django.db import transaction
 
 from runtime.prepared import Statement, ahead
-from runtime.together import insertion
+from runtime.together import insertion, new
 from tss import freezes, memory, waking
 from tss.builders import BUILDERS, Draft, Wish, safety, signing
 from tss.builders.software import SINCE, Asked, newer_in
@@ -144,8 +144,8 @@ def _save(wish: Wish, draft: Draft) -> TssRequest | None:
     # The database decides between two callers, whichever of them looked first.
     written = insertion([request], "ON CONFLICT DO NOTHING RETURNING id")
     know_voters(request, electorate)
-    with ahead(*letters.questions(request), first=[written]) as [new]:
-        if new:
+    with ahead(*letters.questions(request), first=[written]) as [made]:
+        if made:
             _announce(request, wish, electorate)
             return request
     if _is_taken(wish, draft):
@@ -270,7 +270,8 @@ def _electorate(request: TssRequest, wish: Wish, draft: Draft, asked: Asked) -> 
             ErrorCode.FORBIDDEN, "every holder asked belongs to the requester, so nobody else approves"
         )
     return [
-        Voter(
+        new(
+            Voter,
             request_id=request.pk,
             node_id=node_id,
             name=asked.names[node_id],
