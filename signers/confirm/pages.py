@@ -153,8 +153,9 @@ class Pages:
 
     def _standing(self, record: RequestRecord) -> str:
         own = self._node.store.requests.own_decision(record.digest, self._node.identity.node_id)
-        if own and not record.result and not standing.waits(self._node.store, record):
-            return _OWN_WORDS[own.decision]
+        if own and not standing.waits(self._node.store, record):
+            # A signature may be there before the page that follows the click.
+            return _OWN_WORDS[own.decision] + (f" It has {record.result}." if record.result else "")
         status = standing.status(self._node.store, record)
         return f"{status[:1].upper()}{status[1:]}"
 

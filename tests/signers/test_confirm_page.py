@@ -101,6 +101,9 @@ def test_a_request_is_shown_and_approved(world: World, browser: Browser, request
     assert [each.node_id for each in request_.decisions.values()] == [world.node_id("a")]
     _, after = browser.get(f"/request/{request_.digest}")
     assert "<form" not in after
+    assert ">You have approved this.<" in after
+    world.store("a").requests.set_result(request_.digest, "succeeded")
+    assert ">You have approved this. It has succeeded.<" in browser.get(f"/request/{request_.digest}")[1]
 
 
 def test_a_request_is_rejected_with_a_reason(world: World, browser: Browser, request_: Request) -> None:
