@@ -3,8 +3,9 @@
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from functools import partial
+from queue import SimpleQueue
 from typing import Any
 
 import pytest
@@ -15,8 +16,10 @@ from nacl.signing import VerifyKey
 
 from config.asgi import application
 from config.layers.response_signing import public_key
+from config.views import event_stream
 from tests.vaults.client import Client, SignedCall, double_sha256
 from tests.vaults.conftest import ACTOR, Tenant
+from tests.webhooks.test_feed import open_transaction
 from vaults import services
 from vaults.api.stream_slots import StreamSlot
 from webhooks.models import OutboxEvent
@@ -177,6 +180,38 @@ def test_resume_from_the_last_event(tenant: Tenant, other: Tenant, how: str) -> 
     # A chain: who drops an event on the way is found out.
     assert [event["previous"] for event in events[1:]] == [event["sequence"] for event in events[:-1]]
     assert events[0]["previous"] == int(last)
+
+
+@pytest.mark.parametrize("held", [False, True], ids=["at once", "behind another's transaction"])
+def test_a_ring_brings_an_event_and_not_the_next_look(
+    tenant: Tenant, settings: LazySettings, monkeypatch: pytest.MonkeyPatch, held: bool
+) -> None:
+    if held and connection.vendor != "postgresql":
+        pytest.skip("SQLite has one writer at a time")
+    settings.QUORATE = settings.QUORATE | {"STREAM_HEARTBEAT_S": 600, "WAKEUPS": "memory"}
+    monkeypatch.setattr(event_stream, "_RECHECK_S", 600)
+    monkeypatch.setattr(event_stream, "_RECHECK_SOON_S", 600)
+    organisation, read, looks = str(tenant.organisation.id), event_stream.Reader.read, SimpleQueue()
+
+    def looking(reader: event_stream.Reader, *, check: bool) -> list[str] | None:
+        found = read(reader, check=check)
+        looks.put(reader.held)
+        return found
+
+    def happen() -> None:
+        assert looks.get(timeout=PATIENCE) is False
+        with open_transaction(organisation=organisation) if held else nullcontext():
+            emit(organisation_id=organisation, type="mpc_vaults.created", data={})
+            # The ring of its own event counts once more.
+            assert [looks.get(timeout=PATIENCE) for _ in range(1 + held)] == [held] * (1 + held)
+
+    async def run() -> dict[str, Any]:
+        async with opened(tenant.client, "types=mpc_vaults.*") as stream:
+            await in_thread(happen)
+            return await stream.event()
+
+    monkeypatch.setattr(event_stream.Reader, "read", looking)
+    assert asyncio.run(run())["type"] == "mpc_vaults.created"
 
 
 def test_types(tenant: Tenant) -> None:

@@ -39,14 +39,14 @@ def in_thread(act: Callable[[], object]) -> threading.Thread:
 
 
 @contextmanager
-def open_transaction(*, commit: bool = True) -> Iterator[int]:
+def open_transaction(*, commit: bool = True, organisation: str = ORGANISATION) -> Iterator[int]:
     """Another connection that has drawn a number and has not committed; ends with the block."""
     drawn, end = threading.Event(), threading.Event()
     numbers: list[int] = []
 
     def act() -> None:
         with transaction.atomic():
-            numbers.append(event("quorate.node.offline").sequence)
+            numbers.append(event("quorate.node.offline", organisation).sequence)
             drawn.set()
             assert end.wait(PATIENCE)
             transaction.set_rollback(not commit)
