@@ -117,7 +117,7 @@ def _denied(ceremony: Ceremony, node: Node, what: str) -> None:
 
 
 def _put(messages: Sequence[tuple[Mailbox, Envelope]]) -> tuple[list[Mailbox], list[bool]]:
-    """Fill the slots that are free; gives the ceremonies that are complete, and for each whether it was."""
+    """Fill the slots that are free; gives the complete mailboxes, and for each message whether it is new."""
     # Also for a repeat: the process that stored the message may have been killed before it came to this.
     moving = {
         each.ceremony.pk: each
