@@ -181,11 +181,12 @@ class Connection(psycopg.Connection[Any]):
 
     def execute(self, query: Any, params: Any = None, **how: Any) -> Any:
         # What the pool sends to see whether the server is there; one that has gone has said so.
-        if query == "" and self._is_silent():
+        if query == "" and self.is_silent():
             return None
         return super().execute(query, params, **how)
 
-    def _is_silent(self) -> bool:
+    def is_silent(self) -> bool:
+        """A server that has ended the session has said so."""
         poll = select.poll()  # `select` takes no more than 1,024 files
         poll.register(self, select.POLLIN)
         return not poll.poll(0)

@@ -9,11 +9,11 @@ import math
 import threading
 import time
 from dataclasses import dataclass
-from functools import lru_cache
 
-import redis
 from django.conf import settings
 from redis.exceptions import RedisError
+
+from runtime import redis_calls
 
 logger = logging.getLogger("quorate.api")
 
@@ -87,16 +87,13 @@ def _wait(name: str, rate: _Rate) -> int:
     url = settings.QUORATE.get("REDIS_URL", "")
     if url and time.monotonic() >= _redis_away_until:
         try:
-            return int(_script(url)(keys=[f"{_PREFIX}{name}"], args=[rate.each, rate.capacity]))
+            return _counted(url, f"{_PREFIX}{name}", rate)
         except RedisError as error:
             _redis_away_until = time.monotonic() + _PAUSE_S
             logger.warning("each web process counts calls by itself: Redis: %s", error)
     return _local.wait(name, rate)
 
 
-@lru_cache(maxsize=1)
-def _script(url: str) -> "redis.commands.core.Script":
-    client = redis.Redis.from_url(
-        url, socket_connect_timeout=_SOCKET_TIMEOUT_S, socket_timeout=_SOCKET_TIMEOUT_S
-    )
-    return client.register_script(_SCRIPT)
+def _counted(url: str, key: str, rate: _Rate) -> int:
+    # By its text: Redis keeps it compiled all the same, and need not have it after a restart.
+    return int(redis_calls.say(url, _SOCKET_TIMEOUT_S, "EVAL", _SCRIPT, 1, key, rate.each, rate.capacity))

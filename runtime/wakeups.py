@@ -15,7 +15,6 @@ import secrets
 import threading
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
-from functools import lru_cache
 from itertools import chain
 from typing import TypeVar
 from weakref import WeakKeyDictionary
@@ -26,6 +25,7 @@ from django.conf import settings
 from django.db import transaction
 from redis.exceptions import RedisError
 
+from runtime import redis_calls
 from runtime.together import Kind, Writing
 
 logger = logging.getLogger(__name__)
@@ -47,6 +47,12 @@ class Doorbell:
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._rung = asyncio.Event()
+        self.keys: list[str] = []
+        self.removed = False
+
+    def listen(self, key: str) -> None:
+        """To one more key, from any thread, for as long as it is subscribed."""
+        _hub.add((key,), self)
 
     def ring(self, letter: str = "") -> None:
         """Ring from any thread. letter: for those who take letters."""
@@ -98,12 +104,15 @@ class _Hub:
 
     def add(self, keys: tuple[str, ...], doorbell: Doorbell) -> None:
         with self._lock:
-            for key in keys:
+            # A thread goes on when whoever waited for it has been cancelled.
+            for key in () if doorbell.removed else keys:
                 self._doorbells.setdefault(key, set()).add(doorbell)
+                doorbell.keys.append(key)
 
-    def remove(self, keys: tuple[str, ...], doorbell: Doorbell) -> None:
+    def remove(self, doorbell: Doorbell) -> None:
         with self._lock:
-            for key in keys:
+            doorbell.removed = True
+            for key in doorbell.keys:
                 waiting = self._doorbells.get(key, set())
                 waiting.discard(doorbell)
                 if not waiting:
@@ -144,7 +153,7 @@ async def _subscribed(keys: tuple[str, ...], bell: type[Bell]) -> AsyncIterator[
     try:
         yield doorbell
     finally:
-        _hub.remove(keys, doorbell)
+        _hub.remove(doorbell)
 
 
 def notify(keys: Iterable[str]) -> None:
@@ -187,7 +196,9 @@ def _ring(rings: Sequence[Ring]) -> None:
     _hub.ring(rings)
     if settings.QUORATE["WAKEUPS"] == "redis":
         try:
-            _publisher(settings.QUORATE["REDIS_URL"]).publish(CHANNEL, _written(rings))
+            redis_calls.say(
+                settings.QUORATE["REDIS_URL"], _SOCKET_TIMEOUT_S, "PUBLISH", CHANNEL, _written(rings)
+            )
         except RedisError as error:
             logger.warning("wake-up not published, polls find out by themselves: %s", error)
 
@@ -214,13 +225,6 @@ def _read(lines: Sequence[str]) -> list[Ring]:
 def process() -> str:
     """What this process is called among all of the site."""
     return f"{os.getpid()}-{_token}"
-
-
-@lru_cache(maxsize=1)
-def _publisher(url: str) -> "redis.Redis":
-    return redis.Redis.from_url(
-        url, socket_connect_timeout=_SOCKET_TIMEOUT_S, socket_timeout=_SOCKET_TIMEOUT_S
-    )
 
 
 def _listen() -> None:

@@ -316,8 +316,7 @@ def _settle() -> None:
             connection.close_pool()
     SyncToAsync.single_thread_executor.shutdown()
     SyncToAsync.single_thread_executor = ThreadPoolExecutor(max_workers=1)
-    threads.WORKERS.shutdown()
-    threads.WORKERS = ThreadPoolExecutor()
+    threads.WORKERS = threads.Workers()
     # Else each fork would copy the pages of all objects in its first collection.
     gc.collect()
     gc.freeze()

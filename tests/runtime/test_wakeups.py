@@ -120,9 +120,5 @@ def test_lost_connection_comes_back_and_wakes_everybody() -> None:
 @pytest.mark.django_db(transaction=True)
 def test_dead_redis_fails_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(settings.QUORATE, "REDIS_URL", "redis://127.0.0.1:1/0")
-    wakeups._publisher.cache_clear()
-    try:
-        # The poll of this process is rung all the same.
-        assert asyncio.run(rings("node", lambda: wakeups.notify(["node"])))
-    finally:
-        wakeups._publisher.cache_clear()
+    # The poll of this process is rung all the same.
+    assert asyncio.run(rings("node", lambda: wakeups.notify(["node"])))

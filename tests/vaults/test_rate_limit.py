@@ -24,7 +24,6 @@ HOUR_US = 3_600_000_000
 @pytest.fixture(autouse=True)
 def fresh(own_rates: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(rates, "_redis_away_until", 0.0)
-    rates._script.cache_clear()
 
 
 @pytest.fixture
