@@ -55,9 +55,13 @@ class TssRequest(models.Model):
     """A request, its intent and where it stands. `version` rises with every transition (compare-and-swap)."""
 
     id = models.CharField(primary_key=True, max_length=32)  # yyyymmddHHMMSS, milliseconds, 15 digits
-    organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="tss_requests")
-    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="tss_requests")
-    target_group = models.ForeignKey(Group, on_delete=models.PROTECT, related_name="tss_requests")
+    organisation = models.ForeignKey(
+        Organisation, on_delete=models.PROTECT, related_name="tss_requests", db_index=False
+    )
+    vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="tss_requests", db_index=False)
+    target_group = models.ForeignKey(
+        Group, on_delete=models.PROTECT, related_name="tss_requests", db_index=False
+    )
     source_group = models.ForeignKey(
         Group, null=True, blank=True, on_delete=models.PROTECT, related_name="sourced_requests"
     )
@@ -160,7 +164,7 @@ class TssRequest(models.Model):
 class RequestEvent(models.Model):
     """One line of a request's timeline, written in the transaction of the transition."""
 
-    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="events")
+    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="events", db_index=False)
     version = models.PositiveIntegerField()
     kind = models.CharField(max_length=40)
     state = models.CharField(max_length=20, choices=State.choices)
@@ -192,7 +196,7 @@ class Voter(models.Model):
     """A holder that a request is shown to: it votes as a source holder, a target holder, or both; or, with
     neither, it is only told (R17)."""
 
-    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="voters")
+    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="voters", db_index=False)
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="votes")
     name = models.CharField(max_length=100)
     source = models.BooleanField(default=False)
@@ -241,7 +245,9 @@ class Approval(models.Model):
     A withdrawal takes the place of the holder's approval.
     """
 
-    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="approvals")
+    request = models.ForeignKey(
+        TssRequest, on_delete=models.CASCADE, related_name="approvals", db_index=False
+    )
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="approvals")
     kind = models.CharField(max_length=7, choices=SignedBy.choices, default=SignedBy.NODE)
     decision = models.CharField(max_length=8, choices=Decision.choices)
@@ -313,7 +319,9 @@ class Ceremony(models.Model):
     """One attempt to run a request's protocol; `round` is the first whose messages are not complete yet."""
 
     session_id = models.CharField(primary_key=True, max_length=64)
-    request = models.ForeignKey(TssRequest, on_delete=models.PROTECT, related_name="ceremonies")
+    request = models.ForeignKey(
+        TssRequest, on_delete=models.PROTECT, related_name="ceremonies", db_index=False
+    )
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="ceremonies")
     attempt = models.PositiveSmallIntegerField()
     # Of a first attempt: whether its first messages came with the approvals.
@@ -370,7 +378,7 @@ class Ceremony(models.Model):
 class Participant(models.Model):
     """A node in a ceremony; `index` is its place among the participants of the session (wire.session)."""
 
-    ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="members")
+    ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="members", db_index=False)
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="ceremonies")
     index = models.PositiveSmallIntegerField()
     name = models.CharField(max_length=100)
@@ -388,7 +396,7 @@ class Participant(models.Model):
 class Message(models.Model):
     """One immutable mailbox slot (R22)."""
 
-    ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="messages")
+    ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="messages", db_index=False)
     type = models.PositiveSmallIntegerField()
     round = models.PositiveSmallIntegerField()
     sender = models.PositiveSmallIntegerField()

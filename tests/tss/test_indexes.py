@@ -1,0 +1,50 @@
+"""Migration 0014 takes indexes away, and none that a foreign key needs."""
+
+import pytest
+from django.apps import apps
+from django.db import connection
+from django.db.migrations.executor import MigrationExecutor
+
+pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
+
+
+def indexes() -> dict[str, dict[str, list[str]]]:
+    """Table -> name -> columns."""
+    tables = [model._meta.db_table for model in apps.get_app_config("tss").get_models()]
+    with connection.cursor() as cursor:
+        found = {table: connection.introspection.get_constraints(cursor, table) for table in tables}
+    return {
+        table: {
+            name: each["columns"]
+            for name, each in constraints.items()
+            if each["index"] or each["unique"] or each["primary_key"]
+        }
+        for table, constraints in found.items()
+    }
+
+
+def test_each_foreign_key_begins_an_index_of_all_rows() -> None:
+    found = indexes()
+    for model in apps.get_app_config("tss").get_models():
+        meta = model._meta
+        partial = {each.name for each in (*meta.indexes, *meta.constraints) if each.condition is not None}
+        first = {
+            columns[0] for name, columns in found[meta.db_table].items() if columns and name not in partial
+        }
+        assert {each.column for each in meta.concrete_fields if each.is_relation} <= first, model
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite changes no tables within a transaction")
+def test_they_come_back_with_the_way_back() -> None:
+    loader = MigrationExecutor(connection).loader
+    migration = loader.get_migration("tss", "0014_fewer_indexes")
+    before, now = loader.project_state(("tss", "0014_fewer_indexes"), at_end=False), indexes()
+    with connection.schema_editor() as editor:
+        migration.unapply(before.clone(), editor)
+    more = {name for table, each in indexes().items() for name in each.keys() - now[table].keys()}
+    assert len(more) == 21
+    assert {"tss_voter_request_id_1831c951", "tss_voter_node_id_c180d926_like"} <= more
+    with connection.schema_editor() as editor:
+        migration.apply(before.clone(), editor)
+    assert indexes() == now
