@@ -14,8 +14,8 @@ from django.test import AsyncClient
 from runtime import stopping, wakeups
 from tests.tss.nodes import Signer, Site, and_close
 from tests.tss.syncing import SYNC, body, call
-from tss.models import Approval
-from tss.nodes import stream
+from tss.models import Approval, TssRequest
+from tss.nodes import letters, stream
 from wire.canonical import canonical_bytes
 from wire.node_request import sign_request
 
@@ -123,3 +123,23 @@ def test_several_nodes_hand_in_at_once(site: Site) -> None:
     errors = [[(each["item"], each["code"]) for each in answer["errors"]] for _, answer in answers]
     assert errors == [[], [("decisions[0]", "bad_signature")], []]
     assert set(Approval.objects.values_list("node", flat=True)) == {alice.node_id, carol.node_id}
+
+
+def test_the_end_of_a_signature_goes_with_what_follows_or_soon_by_itself(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    end = letters.succeeded("00", TssRequest(digest="ab", state="Succeeded"), ["node"])["node"]
+
+    async def taken(first: str, *later: str) -> list[str]:
+        letterbox = wakeups.Letterbox()
+        letterbox.ring(first)
+        taking = asyncio.create_task(stream._next(letterbox, PATIENCE))
+        for each in later:
+            await asyncio.sleep(0.01)
+            letterbox.ring(each)
+        return await asyncio.wait_for(taking, PATIENCE)
+
+    assert asyncio.run(taken(end)) == [end]
+    monkeypatch.setattr(stream, "_HELD_S", 2 * PATIENCE)
+    assert asyncio.run(taken(end, end, '{"requests":[]}')) == [end, end, '{"requests":[]}']
+    assert asyncio.run(taken("")) == [""]

@@ -81,5 +81,10 @@ def succeeded(session_id: str, request: TssRequest, nodes: Iterable[str]) -> dic
     return dict.fromkeys(nodes, _written(closed=[closed], ended=[ended]))
 
 
+def can_wait(letter: str) -> bool:
+    """Whether nobody waits for what the node does about it: those of `succeeded`."""
+    return letter.startswith('{"closed":')
+
+
 def _written(**news: Any) -> str:
     return json.dumps(news, separators=(",", ":"))

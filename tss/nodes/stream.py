@@ -16,7 +16,7 @@ from django.views.decorators.csrf import csrf_exempt
 
 from runtime import stopping, wakeups
 from runtime.threads import in_thread
-from tss.nodes import calls
+from tss.nodes import calls, letters
 from tss.nodes.api import read_call, refusal
 from vaults.errors import ServiceError
 
@@ -25,6 +25,7 @@ _LOOK = '{"look":true}\n'
 _ALIVE = "{}\n"
 # Nodes take a longer silence for a broken connection (docs/protocol.md).
 _ALIVE_S = 15.0
+_HELD_S = 0.2
 # A node has one; a few more may hang on connections that broke. Beyond that its oldest one ends.
 _MAX_STREAMS = 4
 _streams: defaultdict[str, list["_Stream"]] = defaultdict(list)
@@ -75,8 +76,19 @@ class _Stream:
                 # What came before.
                 yield _LOOK
                 while not (self._ended or stopping.told()) and (left := end - clock()) > 0:
-                    rung = await letterbox.wait(min(left, _ALIVE_S))
-                    letters = letterbox.take() if rung else []
-                    yield "".join(f"{each}\n" if each else _LOOK for each in letters) or _ALIVE
+                    taken = await _next(letterbox, min(left, _ALIVE_S))
+                    yield "".join(f"{each}\n" if each else _LOOK for each in taken) or _ALIVE
         finally:
             self.end()
+
+
+async def _next(letterbox: wakeups.Letterbox, wait_s: float) -> list[str]:
+    """What can wait goes with what follows it: each time that a node wakes, it writes to its disk."""
+    taken = letterbox.take() if await letterbox.wait(wait_s) else []
+    clock = asyncio.get_running_loop().time
+    end = clock() + _HELD_S
+    while taken and all(map(letters.can_wait, taken)) and await letterbox.wait(end - clock()):
+        taken += letterbox.take()
+        if clock() >= end:
+            break
+    return taken
