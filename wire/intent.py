@@ -5,7 +5,7 @@ Its digest is what people and nodes approve (R8).
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, lru_cache
 from hashlib import sha256
 from typing import Annotated, Self
 
@@ -52,6 +52,8 @@ RETIRED, CONVERTED = "retired", "signing"
 MAX_LIFETIME_MS = 7 * 24 * 3600 * 1000  # R15: expiry minus not-before
 _MAX_RETIRED = 16
 _DIGEST_TAG = b"quorate/intent/v1"
+# To check a point of Ed25519 takes longer than to read an intent.
+_root_key = lru_cache(maxsize=256)(ExtendedPublicKey)
 
 
 @dataclass(frozen=True)
@@ -100,7 +102,7 @@ class ExpectedKey(Record):
 
     def extended(self, rule: str = "") -> ExtendedPublicKey:
         """rule: for children."""
-        return ExtendedPublicKey(self.curve, self.root_key, self.chain_code, rule=rule)
+        return _root_key(self.curve, self.root_key, self.chain_code, rule=rule)
 
     def child(self, path: Sequence[int], rule: str = "") -> bytes:
         """The public key at a non-hardened path, encoded. Raises what ExtendedPublicKey.child raises."""
