@@ -22,7 +22,7 @@ from pathlib import Path
 
 from nacl.signing import SigningKey
 
-from benchmarks.sign_throughput import HOLDERS, Ends, run
+from benchmarks.sign_throughput import HOLDERS, run
 from benchmarks.site import measured
 from tests.live.stack import Stack
 from wire.node_request import sign_request
@@ -65,11 +65,10 @@ def main() -> None:
     options = parser.parse_args()
     with measured(API_RATE="100000", API_BURST="100000") as stack:
         vault_id, _ = stack.main_key("Cost", HOLDERS)
-        ends = Ends(stack)
 
         def measure(name: str, callers: int = CALLERS) -> None:
             for scheme in options.schemes:
-                _measure(stack, ends, vault_id, scheme, options.seconds, callers, name)
+                _measure(stack, vault_id, scheme, options.seconds, callers, name)
 
         measure("")
         if options.growth:
@@ -77,9 +76,8 @@ def main() -> None:
             with _listening(stack, NODES):
                 measure(f"{NODES} more nodes")
             _fill(stack, options.requests)
-            ends = Ends(stack)
             # Every new process and connection first prepares what it asks.
-            run(stack, ends, vault_id, options.schemes[0], 1, options.seconds, CALLERS)
+            run(stack, vault_id, options.schemes[0], 1, options.seconds, CALLERS)
             measure(f"{options.requests} requests")
 
 
@@ -99,12 +97,10 @@ def _fill(stack: Stack, requests: int) -> None:
         stack.processes.restart(name)
 
 
-def _measure(
-    stack: Stack, ends: Ends, vault_id: str, scheme: str, seconds: float, callers: int, name: str
-) -> None:
-    run(stack, ends, vault_id, scheme, 1, 3, callers)
+def _measure(stack: Stack, vault_id: str, scheme: str, seconds: float, callers: int, name: str) -> None:
+    run(stack, vault_id, scheme, 1, 3, callers)
     before = _spent()
-    made = len(run(stack, ends, vault_id, scheme, 1, seconds, callers).requests)
+    made = len(run(stack, vault_id, scheme, 1, seconds, callers).requests)
     by_kind = {kind: (spent - before[kind]) / made for kind, spent in _spent().items()}
     parts = ", ".join(f"{kind} {spent:.0f}" for kind, spent in sorted(by_kind.items()) if spent >= 0.5)
     print(f"{scheme:8} {name:18} {sum(by_kind.values()):5.0f} ms a signature: {parts}", flush=True)

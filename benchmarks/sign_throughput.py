@@ -1,19 +1,17 @@
 """Signatures a minute through the service: real processes, Postgres, Redis, load generator on this machine.
 
     .venv/bin/python -m benchmarks.sign_throughput [--seconds 30] [--callers 8] [--schemes bip340 ed25519]
-        [--sizes 50 1] [--runs 1]
+        [--sizes 50 1] [--runs 1] [--calls 1]
 
 The key is held 2 of 3; every holder's node approves by rule. For each scheme it asks for requests of 50
 messages under one intent, then for requests of one message, from several callers at once. Each takes its
-signatures before it asks again. Every signature is verified afterwards with libraries that have no part in
-making it. With several runs, which take turns, it ends with their median and spread.
+signatures before it asks again: by the call that makes the request, with `Prefer: wait`, or with `--calls 2`
+by a second one. Every signature is verified afterwards with libraries that have no part in making it. With
+several runs, which take turns, it ends with their median and spread.
 """
 
 import argparse
-import contextlib
-import json
 import statistics
-import threading
 import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
@@ -22,20 +20,18 @@ from hashlib import sha256
 from itertools import product
 from typing import Any
 
-import httpx2
 from coincurve import PublicKey, PublicKeyXOnly
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
 from benchmarks.site import measured
-from client.signing import SignedCalls
+from client import steps
 from tests.live.stack import Stack
 
 BATCH = 50
 HOLDERS = ["alice", "bob", "carol"]
-# Of events, by which callers hear of the end; who hears of none for so long looks.
-_ENDS = "quorate.tss_request.succeeded,quorate.tss_request.failed"
-_LOOK_S = 10.0
+_WAIT_S = 20
+_OPEN = ("AwaitingApproval", "Approved", "Running")
 LATENCY = """
 SELECT extract(epoch FROM r.updated_at) - extract(epoch FROM max(a.received_at))
 FROM tss_tssrequest r JOIN tss_approval a ON a.request_id = r.id
@@ -65,15 +61,15 @@ def main() -> None:
     parser.add_argument("--schemes", nargs="+", default=["ecdsa", "bip340", "ed25519"])
     parser.add_argument("--sizes", nargs="+", type=int, default=[BATCH, 1])
     parser.add_argument("--runs", type=int, default=1)
+    parser.add_argument("--calls", type=int, choices=(1, 2), default=1)
     options = parser.parse_args()
     figures = defaultdict[str, list[float]](list)
     with measured(API_RATE="100000", API_BURST="100000") as stack:
         vault_id, _ = stack.main_key("Throughput", HOLDERS)
-        ends = Ends(stack)
         print(f"{'':24}{'signatures/min':>16}{'last approval -> Success, ms':>32}")
         for _, scheme, size in product(range(options.runs), options.schemes, options.sizes):
-            run(stack, ends, vault_id, scheme, size, 3, options.callers)
-            load = run(stack, ends, vault_id, scheme, size, options.seconds, options.callers)
+            run(stack, vault_id, scheme, size, 3, options.callers, calls=options.calls)
+            load = run(stack, vault_id, scheme, size, options.seconds, options.callers, calls=options.calls)
             _report(stack, scheme, size, load)
             figures[f"{scheme}, {size} a request"].append(load.per_minute)
     if options.runs > 1:
@@ -89,38 +85,10 @@ def summary(figures: dict[str, list[float]]) -> str:
     return "\n".join(lines)
 
 
-class Ends:
-    """Hears of the ends of requests in one stream of events, for all callers."""
-
-    def __init__(self, stack: Stack) -> None:
-        self._stack = stack
-        self._ended: defaultdict[str, threading.Event] = defaultdict(threading.Event)
-        self._opened = threading.Event()
-        threading.Thread(target=self._listen, daemon=True).start()
-        self._opened.wait()
-
-    def _listen(self) -> None:
-        auth = SignedCalls(self._stack.setup["api_secret"], self._stack.response_key)
-        with httpx2.Client(timeout=None, trust_env=False) as client:
-            url = f"{self._stack.site_url}/v2/events/stream?types={_ENDS}"
-            # The client would wait for the whole answer, to verify it.
-            signed = next(auth.auth_flow(client.build_request("GET", url)))
-            stream = client.send(signed, stream=True)
-            self._opened.set()
-            with contextlib.suppress(httpx2.TransportError):  # the site stops at the end
-                for line in stream.iter_lines():
-                    if line.startswith("data: "):
-                        event = json.loads(json.loads(line.removeprefix("data: "))["body"])
-                        self._ended[event["data"]["tss_request_id"]].set()
-
-    def wait(self, request_id: str) -> None:
-        self._ended[request_id].wait(_LOOK_S)
-
-
 def run(
-    stack: Stack, ends: Ends, vault_id: str, scheme: str, size: int, seconds: float, callers: int
+    stack: Stack, vault_id: str, scheme: str, size: int, seconds: float, callers: int, *, calls: int = 1
 ) -> Load:
-    """Keep `callers` busy for `seconds`."""
+    """Keep `callers` busy for `seconds`. calls: 2 where the call that makes a request does not wait."""
     began = time.monotonic()
 
     def call(caller: int) -> dict[str, tuple[list[bytes], list[dict[str, Any]]]]:
@@ -133,8 +101,9 @@ def run(
             request = stack.api.post(
                 f"/vaults/{vault_id}/requests",
                 {"type": "Sign", "sign": {"scheme": scheme, "hash": hash_of(scheme), "items": items}},
+                wait_s=_WAIT_S if calls == 1 else 0,
             )
-            done[request["tss_request_id"]] = (messages, _signatures(stack, ends, request["tss_request_id"]))
+            done[request["tss_request_id"]] = (messages, _signatures(stack, request))
         return done
 
     with ThreadPoolExecutor(callers) as pool:
@@ -147,14 +116,12 @@ def hash_of(scheme: str) -> str:
     return "none" if scheme.startswith("ed25519") else "sha256"
 
 
-def _signatures(stack: Stack, ends: Ends, request_id: str) -> list[dict[str, Any]]:
-    while True:
-        ends.wait(request_id)
-        request = stack.api.get(f"/requests/{request_id}")
-        if request["state"] == "Succeeded":
-            return list(request["signatures"])
-        if request["state"] not in ("AwaitingApproval", "Approved", "Running"):
-            raise SystemExit(f"the request ended as {request['state']}: {request['state_reason']}")
+def _signatures(stack: Stack, request: dict[str, Any]) -> list[dict[str, Any]]:
+    while request["state"] in _OPEN:
+        request = stack.api.run(steps.ask("GET", f"/requests/{request['tss_request_id']}", wait_s=_WAIT_S))
+    if request["state"] != "Succeeded":
+        raise SystemExit(f"the request ended as {request['state']}: {request['state_reason']}")
+    return list(request["signatures"])
 
 
 def verify(scheme: str, message: bytes, signed: dict[str, Any]) -> None:

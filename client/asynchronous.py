@@ -37,8 +37,8 @@ class AsyncQuorate:
     async def get(self, path: str, **query: Any) -> Any:
         return await self.run(steps.ask("GET", path, query=query))
 
-    async def post(self, path: str, body: Any = None, *, idempotency_key: str = "") -> Any:
-        return await self.run(steps.ask("POST", path, body=body, once=idempotency_key))
+    async def post(self, path: str, body: Any = None, *, idempotency_key: str = "", wait_s: int = 0) -> Any:
+        return await self.run(steps.ask("POST", path, body=body, once=idempotency_key, wait_s=wait_s))
 
     async def put(self, path: str, body: Any) -> Any:
         return await self.run(steps.ask("PUT", path, body=body))
@@ -81,6 +81,10 @@ class AsyncVault:
     async def sign(self, **wanted: Unpack[Wanted]) -> "AsyncRequest":
         body, once = sign_request(wanted), wanted.get("idempotency_key", "")
         return await self._client.run(self._client._requests.make(self.id, body, once))
+
+    async def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[Wanted]) -> "AsyncRequest":
+        body, once = sign_request(wanted), wanted.get("idempotency_key", "")
+        return await self._client.run(self._client._requests.make_and_wait(self.id, body, once, timeout))
 
 
 class AsyncRequest(RequestData):

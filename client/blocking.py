@@ -46,8 +46,9 @@ class Quorate:
         """Any call of docs/api.md: path after /v2. A list in the query lets through what fits either."""
         return self.run(steps.ask("GET", path, query=query))
 
-    def post(self, path: str, body: Any = None, *, idempotency_key: str = "") -> Any:
-        return self.run(steps.ask("POST", path, body=body, once=idempotency_key))
+    def post(self, path: str, body: Any = None, *, idempotency_key: str = "", wait_s: int = 0) -> Any:
+        """wait_s: how long the site may wait for the end of a request that the call makes."""
+        return self.run(steps.ask("POST", path, body=body, once=idempotency_key, wait_s=wait_s))
 
     def put(self, path: str, body: Any) -> Any:
         return self.run(steps.ask("PUT", path, body=body))
@@ -98,6 +99,11 @@ class Vault:
         """Ask for signatures, which the request has once `wait()` returns."""
         body, once = sign_request(wanted), wanted.get("idempotency_key", "")
         return self._client.run(self._client._requests.make(self.id, body, once))
+
+    def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[Wanted]) -> "Request":
+        """`sign(...).wait(timeout)`, in one call to the site where rules approve."""
+        body, once = sign_request(wanted), wanted.get("idempotency_key", "")
+        return self._client.run(self._client._requests.make_and_wait(self.id, body, once, timeout))
 
     def eth_account(self, index: int = 0, *, timeout: float = HOUR_S) -> "VaultAccount":
         """An account of eth-account, for web3.py. timeout: how long each signature is waited for."""

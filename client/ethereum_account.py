@@ -48,7 +48,7 @@ class VaultAccount(LocalAccount):  # type: ignore[misc] # without types where it
             raise QuorateError(
                 "Transactions with blobs are made elsewhere.", "Give `sign` the unsigned bytes."
             )
-        made = self._vault.sign(evm=transaction_dict, path=self._path).wait(self._timeout)
+        made = self._vault.signed(evm=transaction_dict, path=self._path, timeout=self._timeout)
         (signature,) = made.signatures
         r, s = _numbers(signature.signature)
         v = v_of(transaction_dict, signature.recovery_id or 0)
@@ -73,7 +73,7 @@ class VaultAccount(LocalAccount):  # type: ignore[misc] # without types where it
         return self._signed(encode_typed_data(full_message=document), typed=_plain(document))
 
     def _signed(self, message: SignableMessage, **wanted: Any) -> SignedMessage:
-        signature = self._vault.sign(path=self._path, **wanted).wait(self._timeout).signature
+        signature = self._vault.signed(path=self._path, timeout=self._timeout, **wanted).signature
         self._check(Account.recover_message(message, signature=signature))
         r, s = _numbers(signature)
         digest = keccak(b"\x19" + message.version + message.header + message.body)

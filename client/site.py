@@ -8,7 +8,8 @@ import httpx2
 from .signing import SignedCalls
 from .steps import Call
 
-_TIMEOUT = httpx2.Timeout(30.0, connect=5.0)
+_ANSWER_S, _CONNECT_S = 30.0, 5.0
+_TIMEOUT = httpx2.Timeout(_ANSWER_S, connect=_CONNECT_S)
 _THIS_MACHINE = ("127.0.0.1", "::1", "localhost")
 
 
@@ -24,8 +25,10 @@ class Site:
         return {"timeout": _TIMEOUT, "trust_env": urlsplit(self._api).hostname not in _THIS_MACHINE}
 
     def arguments(self, call: Call) -> dict[str, Any]:
-        """Of an httpx2 client's `request`."""
+        """Of an httpx2 client's `request`. One of the caller's own may give up sooner than a call waits."""
+        patient = httpx2.Timeout(_ANSWER_S + call.wait_s, connect=_CONNECT_S)
         return {
+            **({"timeout": patient} if call.wait_s else {}),
             "method": call.method,
             "url": self._api + call.path,
             "params": call.query or None,

@@ -18,20 +18,23 @@ HOUR_S = 3600.0
 _TRIES = 5
 _FIRST_PAUSE_S = 0.5
 _TOO_MANY, _SERVER_ERROR, _BAD_REQUEST = 429, 500, 400
-# Between two looks at a request that people decide about.
+# How long the site is asked to hold a call back: less than proxies bear.
+_HELD_S = 20
+# From one look at a request to the next, where the site answers at once.
 _FIRST_LOOK_S, _LAST_LOOK_S = 0.1, 5.0
 _PAGE = 50
 
 
 @dataclass(frozen=True)
 class Call:
-    """To be sent; the answer comes back, or the error that came instead."""
+    """To be sent; the answer comes back, or the error that came instead. wait_s: see `ask`."""
 
     method: str
     path: str
     query: Mapping[str, Any]
     body: Any
     headers: Mapping[str, str]
+    wait_s: int = 0
 
 
 @dataclass(frozen=True)
@@ -43,15 +46,24 @@ Steps = Generator[Call | Pause, httpx2.Response | httpx2.TransportError | None, 
 
 
 def ask(
-    method: str, path: str, *, query: Mapping[str, Any] | None = None, body: Any = None, once: str = ""
+    method: str,
+    path: str,
+    *,
+    query: Mapping[str, Any] | None = None,
+    body: Any = None,
+    once: str = "",
+    wait_s: int = 0,
 ) -> Steps[Any]:
     """The answer's JSON.
 
     once: an idempotency key, else the call gets one of its own: however often it is sent, it acts once.
+    wait_s: how long the site may wait for the end of the request that the call is about.
     Raises ApiError, Unreachable, NotVerified.
     """
     headers = {} if method == "GET" else {"Idempotency-Key": once or uuid.uuid4().hex}
-    call = Call(method, path, query or {}, body, headers)
+    if wait_s:
+        headers["Prefer"] = f"wait={wait_s}"
+    call = Call(method, path, query or {}, body, headers, wait_s)
     pause = _FIRST_PAUSE_S
     for tries in range(1, _TRIES + 1):
         response = yield call
@@ -120,11 +132,20 @@ class Requests(Generic[R]):
 
     made: Callable[[Answer], R]
 
-    def get(self, id: str) -> Steps[R]:
-        return self.made((yield from ask("GET", f"/requests/{id}")))
+    def get(self, id: str, wait_s: int = 0) -> Steps[R]:
+        return self.made((yield from ask("GET", f"/requests/{id}", wait_s=wait_s)))
 
-    def make(self, vault_id: str, body: Mapping[str, Any], once: str = "") -> Steps[R]:
-        return self.made((yield from ask("POST", f"/vaults/{vault_id}/requests", body=body, once=once)))
+    def make(self, vault_id: str, body: Mapping[str, Any], once: str = "", wait_s: int = 0) -> Steps[R]:
+        path = f"/vaults/{vault_id}/requests"
+        return self.made((yield from ask("POST", path, body=body, once=once, wait_s=wait_s)))
+
+    def make_and_wait(self, vault_id: str, body: Mapping[str, Any], once: str, timeout: float) -> Steps[R]:
+        """`make` and `wait`: in one call, where no person has to decide."""
+        end = time.monotonic() + timeout
+        request = yield from self.make(vault_id, body, once, _held(timeout))
+        if request.state == "Succeeded":
+            return request
+        return (yield from self.wait(request.id, end - time.monotonic()))
 
     def act(self, id: str, act: str) -> Steps[R]:
         """cancel or retry."""
@@ -141,8 +162,9 @@ class Requests(Generic[R]):
         """
         end, pause = time.monotonic() + timeout, _FIRST_LOOK_S
         while True:
+            asked = time.monotonic()
             try:
-                request = yield from self.get(id)
+                request = yield from self.get(id, _held(end - asked))
             except Unreachable:
                 if time.monotonic() >= end:
                     raise
@@ -153,8 +175,12 @@ class Requests(Generic[R]):
                     raise ENDS[request.state](request, (yield from explain(id)))
                 if time.monotonic() >= end:
                     raise StillWaiting(request, (yield from explain(id)))
-            yield Pause(max(0.0, min(pause, end - time.monotonic())))
+            yield Pause(max(0.0, min(asked + pause, end) - time.monotonic()))
             pause = min(pause * 1.5, _LAST_LOOK_S)
+
+
+def _held(left: float) -> int:
+    return int(max(0, min(left, _HELD_S)))
 
 
 def explain(id: str) -> Steps[Explanation]:

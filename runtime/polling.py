@@ -19,16 +19,25 @@ _MAX_POLLS = 4
 _polls: defaultdict[str, list[wakeups.Doorbell]] = defaultdict(list)
 
 
-async def wait(news: T, read: Callable[[], T], *, caller: str, doorbell: wakeups.Doorbell, wait_ms: int) -> T:
+async def wait(
+    news: T,
+    read: Callable[[], T],
+    *,
+    caller: str,
+    doorbell: wakeups.Doorbell,
+    wait_ms: int,
+    most: int = _MAX_POLLS,
+) -> T:
     """`news` if it is true, else what `read` finds as soon as that is true, or when the time is over.
 
-    doorbell: subscribed before `news` was read, so that no ring falls in between.
+    doorbell: subscribed before `news` was read, so that no ring falls in between; most: how many polls the
+    caller may have.
     """
     clock = asyncio.get_running_loop().time
     end = clock() + min(wait_ms / 1000, settings.QUORATE["LONG_POLL_S"])
     polls = _polls[caller]
     polls.append(doorbell)
-    if len(polls) > _MAX_POLLS:
+    if len(polls) > most:
         polls.pop(0).ring()
     try:
         while not (news or stopping.told()) and doorbell in polls and (left := end - clock()) > 0:

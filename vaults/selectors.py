@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from django.db.models import Model, Prefetch, Q, QuerySet, Sum
 
-from runtime.prepared import Prepared
+from runtime.prepared import Prepared, Question
 from vaults import counts
 from vaults.errors import not_found
 from vaults.models import Group, GroupStatus, Holder, Node, NodeKind, Organisation, Project, Vault
@@ -53,6 +53,12 @@ def vaults(
     if types:
         rows = rows.filter(type__in=types)
     return rows if project is None else rows.filter(project=project)
+
+
+def vault_questions(organisation: Organisation, vault_id: str) -> list[Question]:
+    """What `get_vault` asks."""
+    key = parse_id(vault_id)
+    return [_VAULT.on(organisation=organisation.pk, vault=key)] if key else []
 
 
 def get_vault(*, organisation: Organisation, vault_id: str) -> Vault:

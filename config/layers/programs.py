@@ -6,7 +6,7 @@ somebody else that had its name lead here could not send that.
 """
 
 from collections.abc import Awaitable, Callable
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
 from asgiref.sync import iscoroutinefunction, sync_to_async
@@ -19,6 +19,7 @@ from django.urls import ResolverMatch, resolve
 from django.utils.decorators import async_only_middleware
 
 from config.addresses import is_ip
+from runtime import patience
 from runtime.threads import in_thread
 
 _PREFIXES = ("/v2/", "/node/", "/relay/", "/api/v0/", "/rpc/", "/v1/transit/")
@@ -64,9 +65,9 @@ async def _answered(match: ResolverMatch, request: HttpRequest) -> Any:
     view = match.func
     if iscoroutinefunction(view):
         return await view(request, *match.args, **match.kwargs)
-    if hasattr(request, _SHARES):
-        return await in_thread(lambda: view(request, *match.args, **match.kwargs))
-    return await sync_to_async(view)(request, *match.args, **match.kwargs)
+    work = partial(view, request, *match.args, **match.kwargs)
+    run = partial(in_thread, work) if hasattr(request, _SHARES) else sync_to_async(work)
+    return await patience.answered(request, run)
 
 
 def _asks_by_address(request: HttpRequest) -> bool:

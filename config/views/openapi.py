@@ -17,6 +17,7 @@ import product
 import tss.api.schemas
 import vaults.api.schemas
 import webhooks.api.schemas
+from runtime import patience
 from vaults.api import etags
 from vaults.api.async_view import AsyncView
 from vaults.api.authentication import KEY_HEADER, NONCE_HEADER, SIGNATURE_HEADER
@@ -130,6 +131,8 @@ def _operation(path: str, method: str, view: Any) -> dict[str, Any]:
         responses["304"] = {"description": "The caller's answer still holds", "headers": _header_refs("ETag")}
     if described.stream:
         parameters.append(_header("Last-Event-ID", "The number of the last event that arrived"))
+    if described.waits:
+        parameters.append(_header(patience.HEADER, f"`wait=20`: wait up to 20 s, until {described.waits}"))
     if method in ("POST", "PUT"):
         parameters.append(
             {**_header(IDEMPOTENCY_HEADER, "Names the call, whatever its signature"), "schema": _PRINTABLE}

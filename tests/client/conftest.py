@@ -24,12 +24,13 @@ PASSED_ON = ("biz-", "content-type", "idempotency-key")
 class World:
     """A vault whose Main group has a key.
 
-    faults: what happens to the next calls, each before or after the site has seen it.
+    faults: what happens to the next calls, each before or after the site has seen it; seen: all calls.
     """
 
     site: Site
     secret: str
     faults: list[Callable[[Callable[[], httpx2.Response]], httpx2.Response]] = field(default_factory=list)
+    seen: list[httpx2.Request] = field(default_factory=list)
 
     def client(self, **changes: str) -> Quorate:
         keys = {"key": self.secret, "response_key": public_key()} | changes
@@ -43,6 +44,7 @@ class World:
             reply = send(SignedCall(request.method, path, query, request.content, headers))
             return httpx2.Response(reply.status, headers=reply.headers, content=reply.body)
 
+        self.seen.append(request)
         return self.faults.pop(0)(site) if self.faults else site()
 
     def row(self, request: Any) -> TssRequest:

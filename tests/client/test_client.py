@@ -139,3 +139,23 @@ def test_both_clients_have_the_same_calls() -> None:
         for name in public & set(vars(other)):
             mine, theirs = (inspect.signature(getattr(each, name)).parameters for each in (one, other))
             assert [*map(str, mine.values())] == [*map(str, theirs.values())], name
+
+
+@pytest.mark.paired
+def test_signed_asks_the_site_to_wait_and_goes_on_where_it_does_not(world: World) -> None:
+    vault = world.client().vault("Treasury")
+
+    def decided(site: Any) -> httpx2.Response:
+        world.decide(TssRequest.objects.get(type="Sign"))
+        return site()
+
+    world.faults += [lambda site: site(), decided]
+    world.seen.clear()
+    assert vault.signed(text="I agree", timeout=7.9).signature
+    made, read = world.seen
+    assert (made.method, made.headers["Prefer"], read.method) == ("POST", "wait=7", "GET")
+    assert read.headers["Prefer"].startswith("wait=")
+    # A client of one's own gives up after 5 s.
+    assert made.extensions["timeout"]["read"] > 7
+    with pytest.raises(StillWaiting):
+        vault.signed(text="I agree", timeout=0)

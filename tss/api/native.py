@@ -1,9 +1,10 @@
 """Requests of every type, and what is to be known about one: our own calls beside the compatible ones."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, Any
 
-from runtime.prepared import ahead
+from runtime.prepared import Question, ahead
 from tss import selectors, services
 from tss.api import filters
 from tss.api.batches import asked_batch
@@ -13,14 +14,15 @@ from tss.api.views import description_of
 from tss.builders.wish import NATIVE, Wish
 from tss.ceremonies import signatures
 from tss.documents import intent_of
-from tss.models import RequestType, TssRequest
+from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reading import dossier, explain, timeline
 from tss.representation import represent
+from tss.requests.lifecycle import end_key
 from vaults.api.base import ApiView, Call
 from vaults.api.operations import UUID, Operation, Parameter, ref
 from vaults.api.pagination import page
 from vaults.api.views import vault_of
-from vaults.selectors import get_vault
+from vaults.selectors import get_vault, vault_questions
 from vaults.services import HolderChoice
 from wire import lasting
 from wire.manifest import MAX_PARTICIPANTS
@@ -28,6 +30,7 @@ from wire.record import Record, text
 from wire.transfer import Recipient
 
 _READ = "mpc_key_group.read"
+_ENDED = "the request has ended"
 
 
 @dataclass(frozen=True)
@@ -44,6 +47,9 @@ class _Holder(Record):
 class VaultRequests(ApiView):
     """The requests of one vault."""
 
+    def asked_first(self, call: Call, **ids: str) -> Sequence[Question]:
+        return vault_questions(call.organisation, ids["vault_id"])
+
     @Operation(_READ, "Requests of a vault", "Requests", LIST, answer=ref("RequestPage"))
     def answer_get(self, call: Call, **ids: str) -> Any:
         vault = vault_of(call, ids["vault_id"])
@@ -56,6 +62,7 @@ class VaultRequests(ApiView):
         "Requests",
         body=ref("NewRequest"),
         answer=ref("TSSRequest"),
+        waits=_ENDED,
     )
     def answer_post(self, call: Call, **ids: str) -> Any:
         vault = vault_of(call, ids["vault_id"])
@@ -80,7 +87,10 @@ class VaultRequests(ApiView):
             brought=brought.brought() if brought else None,
             names=NATIVE,
         )
-        return _noted(services.create_request(wish))
+        request = services.create_request(wish, savepoint=False)
+        call.listen(end_key(request.pk))
+        _wait(call, request.pk)
+        return _noted(request)
 
 
 class AllRequests(ApiView):
@@ -105,15 +115,33 @@ class AllRequests(ApiView):
 class OneRequest(ApiView):
     """A request; one that signs with its signatures, once it has them."""
 
-    @Operation(_READ, "One request", "Requests", answer=ref("TSSRequest"))
+    @Operation(_READ, "One request", "Requests", answer=ref("TSSRequest"), waits=_ENDED)
     def answer_get(self, call: Call, **ids: str) -> Any:
         asked = ids["tss_request_id"]
-        with ahead(*selectors.questions(call.organisation, asked), signatures.question(asked)):
-            request = _request(call, ids)
-            if request.type != RequestType.SIGN:
-                return represent(request)
-            made = signatures.represent(request)
-        return {**_noted(request), "signatures": made, "signed": signatures.signed(request, made)}
+        call.listen(end_key(asked))
+        with ahead(*_questions(call, asked)):
+            whole, ended = _whole(call, asked)
+        if not ended:
+            _wait(call, asked)
+        return whole
+
+
+def _questions(call: Call, request_id: str) -> list[Question]:
+    return [*selectors.questions(call.organisation, request_id), signatures.question(request_id)]
+
+
+def _whole(call: Call, request_id: str) -> tuple[dict[str, Any], bool]:
+    """The request with its signatures, and whether it has ended."""
+    request = selectors.get_request(organisation=call.organisation, request_id=request_id)
+    ended = request.state not in OPEN_STATES
+    if request.type != RequestType.SIGN:
+        return represent(request), ended
+    made = signatures.represent(request)
+    return {**_noted(request), "signatures": made, "signed": signatures.signed(request, made)}, ended
+
+
+def _wait(call: Call, request_id: str) -> None:
+    call.wait(_READ, lambda: _whole(call, request_id), _questions(call, request_id))
 
 
 def _noted(request: TssRequest) -> dict[str, Any]:

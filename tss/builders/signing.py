@@ -31,11 +31,15 @@ _SIGNING = Prepared(
         type__in=(GroupType.SIGNING, GroupType.MAIN),
     )
 )
+# Vault -> the group that was asked to sign last. Only a guess, which saves a message.
+_likely: dict[uuid.UUID, uuid.UUID] = {}
+_MAX_LIKELY = 4096
 
 
-def question(vault_id: uuid.UUID) -> Question:
-    """What `sign` asks first."""
-    return _SIGNING.on(vault=vault_id)
+def first_questions(vault_id: uuid.UUID) -> tuple[Question, ...]:
+    """What `sign` is going to ask, as far as that is known before."""
+    likely = _likely.get(vault_id)
+    return _SIGNING.on(vault=vault_id), *(questions(likely) if likely else ())
 
 
 def sign(wish: Wish) -> Draft:
@@ -45,7 +49,10 @@ def sign(wish: Wish) -> Draft:
     if wish.source_group_id:
         raise invalid(wish.names.source, f"the group that signs is named as {wish.names.target}")
     group = _group(wish)
-    with ahead(*questions(group)):
+    if len(_likely) >= _MAX_LIKELY:
+        _likely.clear()
+    _likely[wish.vault.pk] = group.pk
+    with ahead(*questions(group.pk)):
         return _draft(wish, wish.batch, group)
 
 
@@ -114,7 +121,7 @@ def _check_items(held: HeldSet, batch: Batch) -> None:
 
 def _group(wish: Wish) -> Group:
     """The group that the caller names, or the only one that can sign."""
-    groups: list[Group] = question(wish.vault.pk)()
+    groups: list[Group] = _SIGNING(vault=wish.vault.pk)
     able = [group for group in groups if group.type == GroupType.SIGNING] or groups
     if wish.target_group_id:
         group = wish.target()

@@ -1,5 +1,6 @@
 """Share sets that exist already: what a group holds, and who of it may vote and deal (R21)."""
 
+import uuid
 from collections.abc import Sequence
 
 from runtime.prepared import Prepared, Question
@@ -21,9 +22,9 @@ _MEMBERS = Prepared(
 )
 
 
-def questions(group: Group) -> tuple[Question, Question]:
+def questions(group_id: uuid.UUID) -> tuple[Question, Question]:
     """What `held_by` and `members` ask."""
-    return _ACTIVE.on(group=group.pk), _MEMBERS.on(group=group.pk)
+    return _ACTIVE.on(group=group_id), _MEMBERS.on(group=group_id)
 
 
 def held_by(group: Group, field: str) -> HeldSet:

@@ -16,6 +16,7 @@ from django.db import transaction
 from django.db.models import Model
 from django.utils import timezone
 
+from runtime import wakeups
 from runtime.prepared import Prepared, Question, Statement, ahead, at_once
 from runtime.together import Kind, Writing, alteration, insertion, new, together
 from tss import jobs
@@ -37,6 +38,7 @@ __all__ = [
     "alter",
     "changes",
     "compatible_status",
+    "end_key",
     "note",
     "opened",
     "transition",
@@ -123,6 +125,8 @@ def transition(
         detail = {"from": current, "reason": reason[:_MAX_REASON]}
         _event(request, kind="transition", actor=actor, detail=detail)
         _emit(request, _ENDS.get(to, "updated"))
+        if to in _ENDS:
+            wakeups.notify([end_key(request.pk)])
         if to is State.APPROVED:
             transaction.on_commit(lambda: _call_worker(request), robust=True)
         if rows is not None:
@@ -131,6 +135,11 @@ def transition(
             also(Statement(_NO_LONGER_EARLY, [request.pk]))
         _audit(request, actor, to.lower(), {"version": request.version, "reason": reason})
     return request
+
+
+def end_key(request_id: str) -> str:
+    """What rings when the request ends (runtime.wakeups)."""
+    return f"end:{request_id}"
 
 
 def opened(request: TssRequest, actor: Actor) -> None:

@@ -52,9 +52,10 @@ _ROBOTS = ("system", "rpc_key")
 _MAX_REQUESTER = 64
 
 
-def create_request(wish: Wish) -> TssRequest:
+def create_request(wish: Wish, *, savepoint: bool = True) -> TssRequest:
     """Make a request whose intent its holders are asked to approve.
 
+    savepoint: False where the caller undoes its whole transaction after any error, which saves a message.
     Raises ServiceError: 2003/2006 for bad input, 2025 where R14 or the vault's policy forbids it, 2028 for an
     unknown group, 2029 where the group, the vault or another open request stands in the way.
     """
@@ -68,7 +69,7 @@ def create_request(wish: Wish) -> TssRequest:
         if owner is not None and wish.type.lower() != field:
             raise invalid(field, f"does not belong to a {wish.type}")
     signs = wish.type == RequestType.SIGN
-    with transaction.atomic():
+    with transaction.atomic(savepoint=savepoint):
         # What is read of groups, sets and policy below stays true until the request is there.
         sharing = vaults.sharing_vault(wish.vault.pk) if signs else ()
         if not sharing:
@@ -78,7 +79,7 @@ def create_request(wish: Wish) -> TssRequest:
 
 def _create(wish: Wish, sharing: Sequence[Statement]) -> TssRequest:
     vault_id = wish.vault.pk
-    signs = (signing.question(vault_id),) if wish.type == RequestType.SIGN else ()
+    signs = signing.first_questions(vault_id) if wish.type == RequestType.SIGN else ()
     asking = freezes.of_vault(vault_id), safety.question(vault_id), proved.of_vault(vault_id), *signs
     with ahead(*asking, first=sharing) as shared:
         for [(policy,)] in shared:

@@ -16,7 +16,7 @@ from django.utils import timezone
 from rest_framework.authentication import BaseAuthentication
 from rest_framework.request import Request
 
-from runtime.prepared import Prepared
+from runtime.prepared import Prepared, Question
 from vaults.actors import Actor
 from vaults.api import denials
 from vaults.api.signatures import SignedParts, verify
@@ -86,6 +86,20 @@ def authenticate(request: ASGIRequest) -> Credential:
     if api_key is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")
     return Credential(api_key, sha256(signature).hexdigest())
+
+
+def question(credential: Credential) -> Question:
+    """What `renewed` asks."""
+    return _KNOWN.on(public_key=credential.api_key.public_key)
+
+
+def renewed(credential: Credential, request: ASGIRequest) -> Credential:
+    """With its key as that is now, for a call that has waited. Raises ServiceError 2024."""
+    api_key = next(iter(question(credential)()), None)
+    if api_key is None:
+        raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")
+    check_usable(api_key, request)
+    return Credential(api_key, credential.signature_hash)
 
 
 def asgi_request(request: Request) -> ASGIRequest:

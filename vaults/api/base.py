@@ -1,6 +1,6 @@
 """What every view of the compatible API has in common: who may call, how it runs, what it answers."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Sequence
 from typing import Any
 
 from django.http import HttpResponse
@@ -8,14 +8,17 @@ from rest_framework.exceptions import MethodNotAllowed
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from runtime import patience
+from runtime.prepared import Question, ahead
 from vaults.actors import Actor
-from vaults.api import denials, etags, rate_limit, replay
+from vaults.api import authentication, denials, etags, rate_limit, replay
 from vaults.api.authentication import asgi_request, credential_of
 from vaults.api.body import Body
 from vaults.api.errors import Answer, as_service_error
 from vaults.api.operations import Described
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Organisation
+from vaults.scopes import allowed
 
 STATUS = {"GET": 200, "HEAD": 200, "PUT": 200, "POST": 201}
 
@@ -67,6 +70,35 @@ class Call:
             raise invalid(name, f"must be a whole number between {low} and {high}")
         return int(text)
 
+    def listen(self, key: str) -> None:
+        """Where the caller would wait (runtime.patience), it is for this ring."""
+        if waiting := patience.of(self._request._request):
+            waiting.listen(key)
+
+    def wait(self, scope: str, look: Callable[[], tuple[Any, bool]], asking: Sequence[Question]) -> None:
+        """Where the caller would wait, and has the scope, it gets what `look` gives with True.
+
+        asking: what that is going to ask.
+        """
+        request = asgi_request(self._request)
+        waiting = patience.of(request)
+        if waiting is None or not allowed(self.credential.api_key, scope):
+            return
+
+        def again() -> patience.Look | None:
+            try:
+                with ahead(authentication.question(self.credential), *asking):
+                    if not allowed(authentication.renewed(self.credential, request).api_key, scope):
+                        return None
+                    value, final = look()
+            except ServiceError:  # its next call is told why
+                return None
+            answer = Answer.of(STATUS[request.method or ""], value)
+            response = answer.response() if request.method == "POST" else etags.conditional(request, answer)
+            return patience.Look(response, final)
+
+        waiting.wait(f"api_key:{self.credential.api_key.pk}", again)
+
 
 class ApiView(Described, APIView):
     """A path; subclasses answer in `answer_get`, `answer_post`, `answer_put`, each with its Operation.
@@ -101,11 +133,16 @@ class ApiView(Described, APIView):
             credential_of(request),
             lambda: self._run(request, ids),
             check=lambda: self.check_permissions(request),
+            asking=self.asked_first(Call(request), **ids),
         )
         return answer.response()
 
     put = post
     head = get
+
+    def asked_first(self, call: Call, **ids: str) -> Sequence[Question]:
+        """What a POST or PUT is going to ask, and needs only as it was when the call began."""
+        return ()
 
     def _run(self, request: Request, ids: dict[str, str]) -> Answer:
         self.check_permissions(request)

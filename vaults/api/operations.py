@@ -29,7 +29,7 @@ class Operation:
     scope: what the caller's key must have, None for any key; body: of the JSON object that is sent, None for
     no body; body_required: False where none need be sent; answer: of what comes back, {} for any JSON; names:
     whether query or body name objects, so that 404 can be the answer although the path names none; stream:
-    server-sent events.
+    server-sent events; waits: for what the call can wait (runtime.patience).
     """
 
     scope: str | None
@@ -42,6 +42,7 @@ class Operation:
     description: str = ""
     names: bool = False
     stream: bool = False
+    waits: str = ""
 
     def __call__(self, method: F) -> F:
         method.operation = self  # type: ignore[attr-defined]

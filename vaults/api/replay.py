@@ -6,7 +6,8 @@ the signature and never replaces it: a captured call with another header is stil
 """
 
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from hashlib import sha256
@@ -18,7 +19,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from mpc.encoding import tagged_hash
-from runtime.prepared import Prepared, at_once, behind
+from runtime.prepared import Prepared, Question, ahead, behind
 from runtime.together import alteration, insertion
 from vaults.api import denials
 from vaults.api.authentication import Credential
@@ -77,11 +78,16 @@ class _Claim:
 
 
 def once(
-    request: ASGIRequest, credential: Credential, act: Callable[[], Answer], check: Callable[[], None]
+    request: ASGIRequest,
+    credential: Credential,
+    act: Callable[[], Answer],
+    check: Callable[[], None],
+    asking: Sequence[Question] = (),
 ) -> Answer:
     """Run `act` in one transaction together with its stored answer, or give the answer stored before.
 
     check: raises where the caller may not make the call; a stored answer is given to who still may (A15).
+    asking: what `act` asks first.
     A repeat that arrives while the first still runs waits for it at the unique constraint. An error answer is
     stored as well: a refused call must not come to life when it is repeated after something has changed. Only
     of an internal error nothing is stored; it left nothing behind, so a repeat may try again. Answers 12009
@@ -89,7 +95,7 @@ def once(
     """
     for tries in range(_MAX_TRIES):
         try:
-            return _once(request, credential, act, check, repeated=tries > 0)
+            return _once(request, credential, act, check, asking, repeated=tries > 0)
         except _Repeated:  # the same request was there before; its answer is stored by now
             continue
     raise ServiceError(ErrorCode.INTERNAL, "the request is being repeated too fast")
@@ -100,6 +106,7 @@ def _once(
     credential: Credential,
     act: Callable[[], Answer],
     check: Callable[[], None],
+    asking: Sequence[Question],
     *,
     repeated: bool,
 ) -> Answer:
@@ -116,8 +123,7 @@ def _once(
             check()
         if earlier and not claims:
             return earlier
-        with transaction.atomic():
-            rows = _take(claims, earlier or Answer(0, b""))
+        with transaction.atomic(), _taken(claims, earlier or Answer(0, b""), asking) as rows:
             if earlier is None:
                 answer = act()
                 stored = {"status": answer.status, "body": answer.body}
@@ -131,23 +137,22 @@ def _once(
         if error.status >= 500:
             raise
         answer = error_answer(error, where=where(request))
-        with transaction.atomic():
-            _take(claims, answer)
+        with transaction.atomic(), _taken(claims, answer):
             if denials.is_denial(error):
                 denials.record(credential.api_key, request, error)
         return answer
 
 
-def _take(claims: Sequence[_Claim], answer: Answer) -> list[int]:
+@contextmanager
+def _taken(claims: Sequence[_Claim], answer: Answer, asking: Sequence[Question] = ()) -> Iterator[list[int]]:
     """The ids of their rows. Raises _Repeated where somebody has taken one."""
-    if not claims:
-        return []
     rows = [SignedRequest(**vars(claim), status=answer.status, body=answer.body) for claim in claims]
-    taken: list[tuple[int]]
-    [taken] = at_once(insertion(rows, "ON CONFLICT DO NOTHING RETURNING id"))
-    if len(taken) < len(rows):
-        raise _Repeated
-    return [row for (row,) in taken]
+    taking = [insertion(rows, "ON CONFLICT DO NOTHING RETURNING id")] if rows else []
+    with ahead(*asking, first=taking) as found:
+        taken = [row for each in found for (row,) in each]
+        if len(taken) < len(rows):
+            raise _Repeated
+        yield taken
 
 
 def _stored(claim: _Claim) -> Answer | None:
