@@ -1,35 +1,35 @@
-"""Commands to Redis on the way of a call: each thread says them over a connection of its own.
+"""Commands to Redis on the way of a call, over connections that rest between them.
 
-The library's client takes one from its pool, tries it and counts, which took longer than the command.
+The library's client tries each one that it takes from its pool, which took longer than the command.
 """
 
 import os
-import threading
+from collections import defaultdict
+from contextlib import suppress
 from typing import Any
 
 import redis
 
-_own = threading.local()
+# By address, time-out and process: after a fork they are the parent's.
+_resting: defaultdict[tuple[str, float, int], list[Any]] = defaultdict(list)
 
 
 def say(url: str, timeout_s: float, *command: str | int) -> Any:
-    """The answer. It may be done twice where the connection broke. Raises RedisError."""
-    # After a fork they are the parent's.
-    key = url, timeout_s, os.getpid()
-    known: dict[Any, Any] = vars(_own)
-    if key in known:
-        try:
-            return _said(known[key], command)
-        except redis.ConnectionError:
-            pass  # the server may have ended it long ago
+    """The answer, from any thread. It may be done twice where the connection broke. Raises RedisError."""
+    resting = _resting[url, timeout_s, os.getpid()]
+    # There may be none, and the server may have ended it long ago.
+    with suppress(IndexError, redis.ConnectionError):
+        return _said(resting.pop(), command, resting)
     pool = redis.ConnectionPool.from_url(url, socket_connect_timeout=timeout_s, socket_timeout=timeout_s)
-    known.pop(key, None)
-    made: Any = pool.make_connection()
-    made.connect()
-    known[key] = made
-    return _said(made, command)
+    return _said(pool.make_connection(), command, resting)
 
 
-def _said(connection: Any, command: tuple[str | int, ...]) -> Any:
-    connection.send_command(*command, check_health=False)
-    return connection.read_response()
+def _said(connection: Any, command: tuple[str | int, ...], resting: list[Any]) -> Any:
+    try:
+        connection.send_command(*command, check_health=False)
+        answer = connection.read_response()
+    except BaseException:
+        connection.disconnect()
+        raise
+    resting.append(connection)
+    return answer

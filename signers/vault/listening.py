@@ -4,7 +4,6 @@ Where there is no stream, as at an older site or behind a proxy that holds answe
 """
 
 import logging
-import math
 import time
 from typing import Protocol
 
@@ -35,8 +34,6 @@ class Exchanging(Protocol):
     @property
     def busy(self) -> bool: ...
 
-    def awaited(self) -> set[str]: ...
-
     def sync_once(self, wait_ms: int) -> bool: ...
 
     def hear(self, news: list[News]) -> bool: ...
@@ -50,9 +47,6 @@ class Listening:
         self._stream: Stream | None = None
         self._try_at = self._opened_at = self._whole_at = 0.0
         self._idle = 0
-        # When to see whether what the node waited for has come, and what that was.
-        self._check_at = math.inf
-        self._awaited: set[str] = set()
 
     def step(self) -> bool:
         """Wait for something and deal with it; False where that came at once and brought nothing, too often.
@@ -75,18 +69,15 @@ class Listening:
 
     def _step(self, stream: Stream) -> bool:
         now = time.monotonic()
-        if now >= self._check_at:
-            self._check(now)
         if now >= self._whole_at:
             moved = self._node.sync_once(0)
             # What this has led to is said, and what follows from that heard, at once.
-            busy, self._awaited = self._node.busy, self._node.awaited()
-            self._whole_at = now if moved and not busy else now + _QUIET_S
-            self._check_at = now + _BUSY_S if busy else math.inf
+            busy = self._node.busy
+            self._whole_at = now if moved and not busy else now + (_BUSY_S if busy else _QUIET_S)
             if moved:
                 self._hear([], now)
             return moved
-        heard = stream.take(min(self._whole_at, self._check_at) - now)
+        heard = stream.take(self._whole_at - now)
         return self._hear(heard, now) or time.monotonic() - now > 0.5
 
     def _hear(self, news: list[News], now: float) -> bool:
@@ -94,16 +85,8 @@ class Listening:
         if self._node.has_more or any(each.look for each in news):
             self._whole_at = now
         elif moved:
-            self._check_at = min(self._check_at, now + _BUSY_S / 2)
+            self._whole_at = min(self._whole_at, now + _BUSY_S)
         return moved
-
-    def _check(self, now: float) -> None:
-        """Ask where something stands still since the last time, or all is over; not while the stream brings
-        one thing after the other."""
-        before, self._awaited = self._awaited, self._node.awaited()
-        if not self._awaited or not before.isdisjoint(self._awaited):
-            self._whole_at = now
-        self._check_at = now + _BUSY_S / 2
 
     def _opened(self) -> Stream | None:
         """A stream that says something, if the site has one."""

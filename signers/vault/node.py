@@ -288,11 +288,6 @@ class Node:
         """Whether something may come at any moment that does not wait for people."""
         return self.telling.goes_on or self.store.requests.any_refused() or self._in_ceremony
 
-    def awaited(self) -> set[str]:
-        """Requests and sessions that have not ended."""
-        dealings = (each.session_id for each in self.store.sessions.listed())
-        return {*self.store.requests.open_digests(), *self.signing.rounds(), *dealings}
-
     @property
     def _in_ceremony(self) -> bool:
         return bool(self.signing.rounds()) or any(

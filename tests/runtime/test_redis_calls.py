@@ -1,4 +1,4 @@
-"""A thread's own connection to Redis."""
+"""Connections to Redis that rest between commands."""
 
 import threading
 
@@ -13,14 +13,19 @@ def own() -> int:
     return int(say(settings.QUORATE["REDIS_URL"], 5, "CLIENT", "ID"))
 
 
-def test_each_thread_keeps_one_and_makes_another_where_that_has_ended() -> None:
+def test_any_thread_takes_the_one_that_rests_and_makes_another_where_that_has_ended() -> None:
+    """Each page has a thread of its own."""
     first, others = own(), list[int]()
     thread = threading.Thread(target=lambda: others.append(own()))
     thread.start()
     thread.join()
-    assert own() == first != others[0]
-    with pytest.raises(redis.ResponseError):
-        say(settings.QUORATE["REDIS_URL"], 5, "NO-SUCH-COMMAND")
-    assert own() == first
+    assert others == [first]
     redis.Redis.from_url(settings.QUORATE["REDIS_URL"]).client_kill_filter(str(first))
     assert own() != first
+
+
+def test_an_answer_that_came_too_late_is_not_that_of_the_next_command() -> None:
+    url = settings.QUORATE["REDIS_URL"]
+    with pytest.raises(redis.TimeoutError):
+        say(url, 0.5, "BLPOP", "quorate:test:nothing", 0)
+    assert say(url, 0.5, "ECHO", "next") == b"next"

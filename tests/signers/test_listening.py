@@ -2,9 +2,8 @@
 
 import json
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from http.server import BaseHTTPRequestHandler
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -31,9 +30,6 @@ class Ears:
         self.transport = HttpTransport(url, identity.node_id, identity.sign)
         self.did: list[int] = []
         self.heard: list[str] = []
-
-    def awaited(self) -> set[str]:
-        return set()
 
     def sync_once(self, wait_ms: int) -> bool:
         self.did.append(wait_ms)
@@ -121,42 +117,3 @@ def test_a_line_that_cannot_be_read_ends_the_stream(line: str) -> None:
         with pytest.raises(TransportError) as caught:
             all(steps.step() for _ in range(3))
     assert caught.value.code == "bad_answer"
-
-
-class Clocked(Ears):
-    """Hears a line every half second of a clock of its own; waiting: what it waits for at each time."""
-
-    def __init__(self, waiting: Callable[[float], set[str]]) -> None:
-        super().__init__("http://127.0.0.1")
-        self.now, self.asked, self._waiting = 100.0, list[float](), waiting
-
-    def awaited(self) -> set[str]:
-        return self._waiting(self.now)
-
-    def sync_once(self, wait_ms: int) -> bool:
-        self.asked.append(self.now - 100)
-        return False
-
-    def take(self, wait_s: float) -> list[News]:
-        self.now += min(wait_s, 0.5)
-        return []
-
-
-@pytest.mark.parametrize(
-    ("waiting", "asked"),
-    [
-        (lambda now: {str(now)}, [0, 25]),
-        (lambda now: {str(now), "stands still"} if now >= 110 else {str(now)}, [0, 11, 12, 13]),
-        (lambda now: set() if 110 <= now < 111 else {str(now)}, [0, 10]),
-    ],
-    ids=["all goes on", "a line was lost", "all is over"],
-)
-def test_it_asks_soon_only_where_the_stream_does_not_bring_it_all(
-    waiting: Callable[[float], set[str]], asked: list[float], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    ears = Clocked(waiting)
-    monkeypatch.setattr(listening, "time", SimpleNamespace(monotonic=lambda: ears.now))
-    steps = Listening(ears)
-    while len(ears.asked) < len(asked):
-        steps._step(ears)
-    assert ears.asked == asked
