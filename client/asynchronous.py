@@ -62,7 +62,7 @@ class AsyncQuorate:
                 await asyncio.sleep(step.seconds)
                 continue
             try:
-                answer = await self._http.request(**self._site.arguments(step))
+                answer = await self._http.request(**self._site.arguments(step, self._http.timeout))
             except httpx2.TransportError as error:
                 answer = error
 

@@ -75,7 +75,7 @@ class Quorate:
                 time.sleep(step.seconds)
                 continue
             try:
-                answer = self._http.request(**self._site.arguments(step))
+                answer = self._http.request(**self._site.arguments(step, self._http.timeout))
             except httpx2.TransportError as error:
                 answer = error
 

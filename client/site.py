@@ -8,8 +8,9 @@ import httpx2
 from .signing import SignedCalls
 from .steps import Call
 
-_ANSWER_S, _CONNECT_S = 30.0, 5.0
-_TIMEOUT = httpx2.Timeout(_ANSWER_S, connect=_CONNECT_S)
+_TIMEOUT = httpx2.Timeout(30.0, connect=5.0)
+# Each call that waits holds a connection, and must not keep others from theirs.
+_LIMITS = httpx2.Limits(max_connections=None, max_keepalive_connections=20)
 _THIS_MACHINE = ("127.0.0.1", "::1", "localhost")
 
 
@@ -22,13 +23,16 @@ class Site:
 
     def options(self) -> dict[str, Any]:
         """Of a new httpx2 client. No proxy knows this machine's own addresses."""
-        return {"timeout": _TIMEOUT, "trust_env": urlsplit(self._api).hostname not in _THIS_MACHINE}
+        elsewhere = urlsplit(self._api).hostname not in _THIS_MACHINE
+        return {"timeout": _TIMEOUT, "limits": _LIMITS, "trust_env": elsewhere}
 
-    def arguments(self, call: Call) -> dict[str, Any]:
-        """Of an httpx2 client's `request`. One of the caller's own may give up sooner than a call waits."""
-        patient = httpx2.Timeout(_ANSWER_S + call.wait_s, connect=_CONNECT_S)
+    def arguments(self, call: Call, timeout: httpx2.Timeout) -> dict[str, Any]:
+        """Of an httpx2 client's `request`. timeout: that client's."""
+        read = None if timeout.read is None else timeout.read + call.wait_s
         return {
-            **({"timeout": patient} if call.wait_s else {}),
+            "timeout": httpx2.Timeout(
+                connect=timeout.connect, read=read, write=timeout.write, pool=timeout.pool
+            ),
             "method": call.method,
             "url": self._api + call.path,
             "params": call.query or None,

@@ -3,7 +3,7 @@
 import time
 import uuid
 from collections.abc import Callable, Generator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Generic, TypeVar
 
 import httpx2
@@ -61,12 +61,12 @@ def ask(
     Raises ApiError, Unreachable, NotVerified.
     """
     headers = {} if method == "GET" else {"Idempotency-Key": once or uuid.uuid4().hex}
-    if wait_s:
-        headers["Prefer"] = f"wait={wait_s}"
-    call = Call(method, path, query or {}, body, headers, wait_s)
+    call = Call(method, path, query or {}, body, headers)
+    held = replace(call, headers={**headers, "Prefer": f"wait={wait_s}"}, wait_s=wait_s)
     pause = _FIRST_PAUSE_S
     for tries in range(1, _TRIES + 1):
-        response = yield call
+        # Once: a proxy may not bear it.
+        response = yield held if wait_s and tries == 1 else call
         if isinstance(response, httpx2.Response) and not _passing(response):
             break
         if tries < _TRIES:

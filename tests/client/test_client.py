@@ -1,5 +1,6 @@
 """From a key to a signature through the client, and what it says where that fails."""
 
+import asyncio
 import inspect
 from typing import Any
 
@@ -8,6 +9,7 @@ import pytest
 
 import client
 from client import ApiError, Cancelled, NotVerified, QuorateError, Rejected, StillWaiting, Unreachable
+from client.site import Site
 from mpc.signing import Signature
 from tests.client.conftest import World
 from tests.wire.test_solana_messages import LASTING, TRANSFER
@@ -156,6 +158,33 @@ def test_signed_asks_the_site_to_wait_and_goes_on_where_it_does_not(world: World
     assert (made.method, made.headers["Prefer"], read.method) == ("POST", "wait=7", "GET")
     assert read.headers["Prefer"].startswith("wait=")
     # A client of one's own gives up after 5 s.
-    assert made.extensions["timeout"]["read"] > 7
+    assert made.extensions["timeout"] == {"connect": 5, "read": 5 + 7, "write": 5, "pool": 5}
     with pytest.raises(StillWaiting):
         vault.signed(text="I agree", timeout=0)
+
+
+def test_a_proxy_that_cuts_a_call_that_waits_is_asked_once_more_without(world: World) -> None:
+    request = world.client().vault("Treasury").sign(text="I agree").cancel()
+    world.faults.append(away)
+    world.seen.clear()
+    with pytest.raises(Cancelled):
+        request.wait()
+    assert ["Prefer" in each.headers for each in world.seen[:2]] == [True, False]
+
+
+def test_more_requests_are_waited_for_at_once_than_httpx_has_connections() -> None:
+    async def run(count: int) -> None:
+        all_there = asyncio.Barrier(count)
+
+        async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            await reader.readuntil(b"\r\n\r\n")
+            await all_there.wait()
+            writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+            writer.close()
+
+        async with await asyncio.start_server(answer, "127.0.0.1", backlog=count) as server:
+            url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+            async with httpx2.AsyncClient(**Site(url, "11" * 32, "22" * 32).options()) as http:
+                await asyncio.gather(*(http.get(url) for _ in range(count)))
+
+    asyncio.run(asyncio.wait_for(run(101), 20))
