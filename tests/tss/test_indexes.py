@@ -5,6 +5,11 @@ from django.apps import apps
 from django.db import connection
 from django.db.migrations.executor import MigrationExecutor
 
+from tests.tss.nodes import Site, fresh
+from tss.models import Voter
+from tss.reading.dossier import names_by_node
+from tss.requests.approvals import approvals_of
+
 pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
 
 
@@ -48,3 +53,21 @@ def test_they_come_back_with_the_way_back() -> None:
     with connection.schema_editor() as editor:
         migration.apply(before.clone(), editor)
     assert indexes() == now
+
+
+def test_people_read_voters_and_decisions_in_their_order_and_not_in_that_of_an_index(site: Site) -> None:
+    request = site.request()
+    signers = sorted(site.signers, key=lambda each: each.node_id.lower())
+    order = [signers[1], signers[2], signers[0]]
+    for each in order:
+        voter = Voter.objects.get(request=request, node=each.node_id)
+        voter.delete()
+        voter.save()
+    for each in order:
+        each.decide(fresh(request))
+    if connection.vendor == "postgresql":
+        with connection.cursor() as cursor:
+            cursor.execute("SET LOCAL enable_seqscan = off; SET LOCAL enable_bitmapscan = off")
+    read = type(request).objects.get(pk=request.pk)
+    assert list(names_by_node(read)) == [each.node_id for each in order]
+    assert [each.node_id for each in approvals_of(read)] == [each.node_id for each in order]

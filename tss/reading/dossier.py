@@ -1,6 +1,7 @@
 """What people and machines check a request by, away from here: documents, decisions, certificates."""
 
 import json
+from operator import attrgetter
 from typing import Any
 
 from tss.ceremonies import signatures
@@ -147,7 +148,7 @@ def evidence(request: TssRequest) -> dict[str, Any]:
 
 def names_by_node(request: TssRequest) -> dict[str, str]:
     """What people call the holders that the request is shown to."""
-    return {voter.node_id: voter.name for voter in request.voters.all()}
+    return {voter.node_id: voter.name for voter in sorted(request.voters.all(), key=attrgetter("pk"))}
 
 
 def _decisions(request: TssRequest) -> list[Any]:

@@ -118,7 +118,8 @@ def _approved(request: TssRequest) -> _Answer:
         waiting.append(_reason("vault_busy", words, request_id=running.request_id))
     behind = _behind(request)
     waiting += behind
-    waiting += _nodes(request, [voter.node_id for voter in request.voters.all()], names_by_node(request))
+    names = names_by_node(request)
+    waiting += _nodes(request, list(names), names)
     if not waiting:
         waiting.append(_reason("queued", "a worker is about to open the ceremony"))
     advice = _TAKES_BACK if behind else "Nothing, if nodes and workers are up; it starts by itself."

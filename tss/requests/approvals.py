@@ -1,6 +1,7 @@
 """The decisions about a request and its voters, read with it or known to whoever has just written them."""
 
 from collections.abc import Sequence
+from operator import attrgetter
 
 from runtime.prepared import Prepared, Question
 from tss.models import Approval, TssRequest, Voter
@@ -22,9 +23,10 @@ def read_approvals(*requests: TssRequest) -> None:
 
 
 def approvals_of(request: TssRequest) -> list[Approval]:
-    """All decisions about the request: as they are known or prefetched, or as they are now."""
+    """All decisions about the request, in the order in which they came: as they are known or prefetched,
+    or as they are now."""
     known = vars(request).get("_approvals")
-    return list(request.approvals.all() if known is None else known)
+    return sorted(request.approvals.all(), key=attrgetter("pk")) if known is None else list(known)
 
 
 def know_approvals(request: TssRequest, rows: list[Approval] | None) -> None:
