@@ -127,7 +127,7 @@ CELERY_BROKER_CONNECTION_RETRY_ON_STARTUP = True
 CELERY_BROKER_CONNECTION_MAX_RETRIES = None
 CELERY_TASK_DEFAULT_QUEUE = "coordinator"
 # What shows that workers and beat live. The schedule is code; nothing about it needs a file of its own.
-CELERY_IMPORTS = ("runtime.pulse",)
+CELERY_IMPORTS = ("runtime.pulse", "runtime.lost_broker")
 CELERY_BEAT_SCHEDULER = "runtime.pulse:Scheduler"
 # Steps are short and wait for the database: threads share its pool, each forked child would connect anew.
 CELERY_WORKER_POOL = "threads"

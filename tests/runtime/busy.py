@@ -1,0 +1,12 @@
+"""A task for a real worker: it says that it has begun, and then keeps its message unacknowledged."""
+
+import threading
+from pathlib import Path
+
+from celery import shared_task
+
+
+@shared_task(name=__name__)
+def busy(path: str) -> None:
+    Path(path).touch()
+    threading.Event().wait(300)

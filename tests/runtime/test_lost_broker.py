@@ -1,0 +1,52 @@
+"""A worker outlives its broker, also while it has a task in hand: on real processes."""
+
+import os
+import signal
+import time
+
+import pytest
+from celery import Celery
+
+from quickstart.processes import Processes, python
+from tests.runtime import busy
+from tests.services import provide_redis
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_busy_worker_takes_tasks_again_when_redis_is_back(tmp_path):
+    with provide_redis() as server:
+        environment = {
+            "DJANGO_SETTINGS_MODULE": "config.settings.production",
+            "SECRET_KEY": "a lost broker only " * 4,
+            "ALLOWED_HOSTS": "quorate.example",
+            "RESPONSE_SIGNING_KEY": "ab" * 32,
+            "DATABASE_URL": "postgresql://nobody@127.0.0.1:1/unused",
+            "REDIS_URL": server.url,
+        }
+        processes = Processes(tmp_path)
+        command = python("-m", "celery", "-A", "config", "worker", "--include", busy.__name__)
+        processes.start("worker", (*command, "--without-gossip", "--without-mingle"), environment)
+        log = tmp_path / "worker.log"
+
+        def until(happened):
+            end = time.monotonic() + 90
+            while not happened():
+                assert "Unrecoverable" not in log.read_text()
+                assert time.monotonic() < end
+                time.sleep(0.1)
+
+        def takes(name):
+            with Celery(broker=server.url, set_as_current=False) as app:
+                app.send_task(busy.__name__, [str(tmp_path / name)], queue="coordinator")
+            until((tmp_path / name).exists)
+
+        try:
+            takes("before")
+            server.kill()
+            until(lambda: "broker lost" in log.read_text())
+            server.start()
+            takes("after")
+        finally:
+            os.killpg(processes.children["worker"].pid, signal.SIGKILL)
+            processes.stop()
