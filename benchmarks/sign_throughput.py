@@ -1,13 +1,13 @@
 """Signatures a minute through the service: real processes, Postgres, Redis, load generator on this machine.
 
     .venv/bin/python -m benchmarks.sign_throughput [--seconds 30] [--callers 8] [--schemes bip340 ed25519]
-        [--sizes 50 1] [--runs 1] [--calls 1]
+        [--sizes 50 1] [--runs 1]
 
 The key is held 2 of 3; every holder's node approves by rule. For each scheme it asks for requests of 50
 messages under one intent, then for requests of one message, from several callers at once. Each takes its
-signatures before it asks again: by the call that makes the request, with `Prefer: wait`, or with `--calls 2`
-by a second one. Every signature is verified afterwards with libraries that have no part in making it. With
-several runs, which take turns, it ends with their median and spread.
+signatures before it asks again, by the call that makes the request (`Prefer: wait`). Every signature is
+verified afterwards with libraries that have no part in making it. With several runs, which take turns, it
+ends with their median and spread.
 """
 
 import argparse
@@ -61,15 +61,14 @@ def main() -> None:
     parser.add_argument("--schemes", nargs="+", default=["ecdsa", "bip340", "ed25519"])
     parser.add_argument("--sizes", nargs="+", type=int, default=[BATCH, 1])
     parser.add_argument("--runs", type=int, default=1)
-    parser.add_argument("--calls", type=int, choices=(1, 2), default=1)
     options = parser.parse_args()
     figures = defaultdict[str, list[float]](list)
     with measured(API_RATE="100000", API_BURST="100000") as stack:
         vault_id, _ = stack.main_key("Throughput", HOLDERS)
         print(f"{'':24}{'signatures/min':>16}{'last approval -> Success, ms':>32}")
         for _, scheme, size in product(range(options.runs), options.schemes, options.sizes):
-            run(stack, vault_id, scheme, size, 3, options.callers, calls=options.calls)
-            load = run(stack, vault_id, scheme, size, options.seconds, options.callers, calls=options.calls)
+            run(stack, vault_id, scheme, size, 3, options.callers)
+            load = run(stack, vault_id, scheme, size, options.seconds, options.callers)
             _report(stack, scheme, size, load)
             figures[f"{scheme}, {size} a request"].append(load.per_minute)
     if options.runs > 1:
@@ -85,10 +84,8 @@ def summary(figures: dict[str, list[float]]) -> str:
     return "\n".join(lines)
 
 
-def run(
-    stack: Stack, vault_id: str, scheme: str, size: int, seconds: float, callers: int, *, calls: int = 1
-) -> Load:
-    """Keep `callers` busy for `seconds`. calls: 2 where the call that makes a request does not wait."""
+def run(stack: Stack, vault_id: str, scheme: str, size: int, seconds: float, callers: int) -> Load:
+    """Keep `callers` busy for `seconds`."""
     began = time.monotonic()
 
     def call(caller: int) -> dict[str, tuple[list[bytes], list[dict[str, Any]]]]:
@@ -101,7 +98,7 @@ def run(
             request = stack.api.post(
                 f"/vaults/{vault_id}/requests",
                 {"type": "Sign", "sign": {"scheme": scheme, "hash": hash_of(scheme), "items": items}},
-                wait_s=_WAIT_S if calls == 1 else 0,
+                wait_s=_WAIT_S,
             )
             done[request["tss_request_id"]] = (messages, _signatures(stack, request))
         return done

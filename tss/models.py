@@ -51,6 +51,7 @@ class State(models.TextChoices):
 OPEN_STATES = (State.AWAITING_APPROVAL, State.APPROVED, State.RUNNING)
 
 
+# A foreign key has `db_index=False` where another index begins with it: each signature writes them all.
 class TssRequest(models.Model):
     """A request, its intent and where it stands. `version` rises with every transition (compare-and-swap)."""
 

@@ -19,11 +19,10 @@ from django.http.response import HttpResponseBase
 
 from config.layers.response_signing import key_known_to
 from runtime import stopping, wakeups
-from runtime.prepared import Prepared, ahead
+from runtime.prepared import ahead
 from runtime.threads import in_thread
-from vaults.api import denials, rate_limit
+from vaults.api import authentication, denials, rate_limit
 from vaults.api.async_view import AsyncView
-from vaults.api.authentication import authenticate, check_usable
 from vaults.api.operations import Operation, Parameter
 from vaults.api.signatures import sign_answer
 from vaults.api.stream_slots import RETRY_S, StreamSlot
@@ -36,7 +35,6 @@ from webhooks.representation import facts
 
 LAST_EVENT_HEADER = "Last-Event-ID"
 _SCOPE = "webhook.read"
-_KEY = Prepared(lambda key: ApiKey.objects.select_related("member__user").filter(pk=key))
 _BATCH = 100
 _MAX_TYPES = 20
 _MAX_SEQUENCE = 2**63 - 1
@@ -86,7 +84,7 @@ class Reader:
     def __init__(self, request: ASGIRequest) -> None:
         """Raises ServiceError as `authenticate`, 2025, 2026, and 2006 naming the parameter."""
         self._request = request
-        self.api_key = authenticate(request).api_key
+        self.api_key = authentication.authenticate(request).api_key
         rate_limit.take(self.api_key)
         try:
             self._check_scope(self.api_key)
@@ -115,7 +113,7 @@ class Reader:
         }
         # The key last: what happened once it was revoked is not told.
         with ahead(
-            feed.question(**wanted), _KEY.on(key=self.api_key.pk), first=self._horizon.asked()
+            feed.question(**wanted), authentication.question(self.api_key), first=self._horizon.asked()
         ) as seen:
             batch = feed.read(**wanted, until=self._horizon.advance(seen))
             if (batch.events or check) and not self._still_allowed():
@@ -135,10 +133,8 @@ class Reader:
 
     def _still_allowed(self) -> bool:
         """It may have been revoked, or its member's role changed."""
-        [api_key] = _KEY(key=self.api_key.pk)
         try:
-            check_usable(api_key, self._request)
-            self._check_scope(api_key)
+            self._check_scope(authentication.renewed(self.api_key, self._request))
         except ServiceError:
             return False
         return True

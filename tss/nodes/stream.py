@@ -8,6 +8,7 @@ import asyncio
 import weakref
 from collections import defaultdict
 from collections.abc import AsyncIterator
+from contextlib import suppress
 
 from django.conf import settings
 from django.http import HttpRequest, StreamingHttpResponse
@@ -25,6 +26,7 @@ _LOOK = '{"look":true}\n'
 _ALIVE = "{}\n"
 # Nodes take a longer silence for a broken connection (docs/protocol.md).
 _ALIVE_S = 15.0
+# How long a letter that can wait does: far less than a node waits before it asks.
 _HELD_S = 0.2
 # A node has one; a few more may hang on connections that broke. Beyond that its oldest one ends.
 _MAX_STREAMS = 4
@@ -85,10 +87,9 @@ class _Stream:
 async def _next(letterbox: wakeups.Letterbox, wait_s: float) -> list[str]:
     """What can wait goes with what follows it: each time that a node wakes, it writes to its disk."""
     taken = letterbox.take() if await letterbox.wait(wait_s) else []
-    clock = asyncio.get_running_loop().time
-    end = clock() + _HELD_S
-    while taken and all(map(letters.can_wait, taken)) and await letterbox.wait(end - clock()):
-        taken += letterbox.take()
-        if clock() >= end:
-            break
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_HELD_S):
+            while taken and all(map(letters.can_wait, taken)):
+                await letterbox.wait(_HELD_S)
+                taken += letterbox.take()
     return taken

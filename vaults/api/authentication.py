@@ -88,18 +88,18 @@ def authenticate(request: ASGIRequest) -> Credential:
     return Credential(api_key, sha256(signature).hexdigest())
 
 
-def question(credential: Credential) -> Question:
-    """What `renewed` asks."""
-    return _KNOWN.on(public_key=credential.api_key.public_key)
+def question(api_key: ApiKey) -> Question:
+    """What `renewed` asks. Ask it last: what happened once the key was revoked is not told."""
+    return _KNOWN.on(public_key=api_key.public_key)
 
 
-def renewed(credential: Credential, request: ASGIRequest) -> Credential:
-    """With its key as that is now, for a call that has waited. Raises ServiceError 2024."""
-    api_key = next(iter(question(credential)()), None)
-    if api_key is None:
+def renewed(api_key: ApiKey, request: ASGIRequest) -> ApiKey:
+    """The key as it is now, for a call that lasts. Raises ServiceError 2024."""
+    found: ApiKey | None = next(iter(question(api_key)()), None)
+    if found is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")
-    check_usable(api_key, request)
-    return Credential(api_key, credential.signature_hash)
+    _check_usable(found, request)
+    return found
 
 
 def asgi_request(request: Request) -> ASGIRequest:
@@ -153,10 +153,10 @@ def _check(request: ASGIRequest, genuine: bool, nonce: str, api_key: ApiKey | No
             "set the clock and sign again"
         )
     if api_key is not None:
-        check_usable(api_key, request)
+        _check_usable(api_key, request)
 
 
-def check_usable(api_key: ApiKey, request: ASGIRequest) -> None:
+def _check_usable(api_key: ApiKey, request: ASGIRequest) -> None:
     """Raises ServiceError 2024 for a key that is revoked, has expired or may not be used from there, and for
     one whose member is disabled (A15). Reads `member` with its user."""
     if api_key.revoked_at is not None:

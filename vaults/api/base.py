@@ -80,24 +80,24 @@ class Call:
 
         asking: what that is going to ask.
         """
-        request = asgi_request(self._request)
+        request, api_key = asgi_request(self._request), self.credential.api_key
         waiting = patience.of(request)
-        if waiting is None or not allowed(self.credential.api_key, scope):
+        if waiting is None or not allowed(api_key, scope):
             return
 
         def again() -> patience.Look | None:
             try:
-                with ahead(authentication.question(self.credential), *asking):
-                    if not allowed(authentication.renewed(self.credential, request).api_key, scope):
-                        return None
+                with ahead(*asking, authentication.question(api_key)):
                     value, final = look()
+                    if not allowed(authentication.renewed(api_key, request), scope):
+                        return None
             except ServiceError:  # its next call is told why
                 return None
             answer = Answer.of(STATUS[request.method or ""], value)
             response = answer.response() if request.method == "POST" else etags.conditional(request, answer)
             return patience.Look(response, final)
 
-        waiting.wait(f"api_key:{self.credential.api_key.pk}", again)
+        waiting.wait(f"api_key:{api_key.pk}", again)
 
 
 class ApiView(Described, APIView):
