@@ -24,7 +24,7 @@ def command(program: str) -> str:
     """How a person calls `program` (signer, quickstart, manage, ...), as hints print it."""
     if PACKAGE:
         return "quorate-signer" if PACKAGE == "quorate_signer" else f"quorate {program}"
-    return f"bin/{program}" if (ROOT / "bin" / program).exists() else f"bin/quorate {program}"
+    return f"bin/{program}" if os.path.exists(ROOT / "bin" / program) else f"bin/quorate {program}"
 
 
 def command_line(program: str) -> tuple[str, ...]:
