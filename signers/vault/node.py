@@ -6,11 +6,10 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby, islice
 from pathlib import Path
 
-from mpc.errors import MPCError
 from signers.checks import CheckedRequest, Checks, frozen
 from signers.checks.chain import read_certificates
 from signers.checks.policy import EMPTY, POLICY_FILE, Policy, load_policy
-from signers.coordinator.answers import Answer, Closed, News, Peer, Start
+from signers.coordinator.answers import Answer, Closed, News, Peer
 from signers.coordinator.transport import BackOff, HttpTransport, Transport, TransportError, check_url
 from signers.errors import NodeError, Refusal, plain
 from signers.store import audit_watch, cards
@@ -20,7 +19,7 @@ from signers.store.outcome import HeldKey, held_key
 from signers.store.pins import Pin
 from signers.store.requests import RequestRecord
 from signers.store.sealing import DataKey, KdfCost, Keyring, Secret
-from signers.store.sessions import MAX_SESSIONS, RUNNING
+from signers.store.sessions import RUNNING
 from signers.store.store import Store
 from signers.vault import joining
 from signers.vault.decisions import Decisions
@@ -31,6 +30,7 @@ from signers.vault.listening import Listening
 from signers.vault.outbox import CARD_DELIVERED, Outbox
 from signers.vault.runner import Runner
 from signers.vault.signing import Signing
+from signers.vault.starting import Starting
 from signers.vault.telling import Telling
 from wire.anchor import Anchor
 from wire.approval import Approval
@@ -78,12 +78,13 @@ class Node:
         self.signing = Signing(store, self.identity, data_key, self.checks)
         self.introducing = Introducing(store, self.identity, data_key)
         self.decisions = Decisions(store, self.identity, self.checks, self.runner, self.introducing)
+        self.starting = Starting(store, self.checks, self.decisions, self.runner, self.signing)
         self.following = Following(store, self.checks, self.decisions, self.identity.node_id)
         self.telling = Telling(store, self.identity, data_key, self.decisions)
         self.handing_back = HandingBack(store)
         self.policy_path = state_dir / POLICY_FILE
         self._policy: Policy | None = None
-        # Whether the last `hear` left something to say that only `sync` carries.
+        # Whether the last `hear` left something to say or to ask that only `sync` carries.
         self.has_more = False
         # A site that speaks by itself takes first messages with an approval.
         self._listens = False
@@ -276,6 +277,7 @@ class Node:
             wait_ms = 0
         elif telling or self.store.requests.any_refused():
             wait_ms = min(wait_ms, _SHORT_POLL_MS)
+        self.starting.asking()
         answer = self.transport.sync(outbox.body(self.store), wait_ms)
         taken = outbox.mark_delivered(self.store, answer)
         self.store.unsent.note()
@@ -290,7 +292,7 @@ class Node:
 
     @property
     def _in_ceremony(self) -> bool:
-        return bool(self.signing.rounds()) or any(
+        return bool(self.signing.running) or any(
             each.state == RUNNING for each in self.store.sessions.listed()
         )
 
@@ -305,7 +307,7 @@ class Node:
         with self.store.database.steady():
             outbox = Outbox.collect(self.store, self.signing)
         urgent = outbox.urgent
-        self.has_more = outbox != urgent
+        self.has_more = outbox != urgent or self.starting.has_to_ask
         if not urgent.lists:
             return moved
         return urgent.mark_delivered(self.store, self.transport.hand_in(urgent.items())) or moved
@@ -402,7 +404,7 @@ class Node:
                 approved = self.signing.prepare if self._listens else None
                 moved = self.decisions.consider(presented.documents, policy, approved) or moved
         for start in answer.starts:
-            moved = self._start(start, policy) or moved
+            moved = self.starting.follow(start, policy, asked=again) or moved
         return moved
 
     def _close(self, ended: Iterable[Closed]) -> None:
@@ -448,28 +450,6 @@ class Node:
                 plain(record.message),
             )
         return moved
-
-    def _start(self, start: Start, policy: Policy) -> bool:
-        digest = start.documents.digest
-        if self.store.sessions.get(start.session_id) is not None or self.signing.knows(start.session_id):
-            self.store.sessions.ask_again(start.session_id)
-            return False
-        if len(self.store.sessions.listed()) >= MAX_SESSIONS:
-            log.warning("event=too_many_sessions limit=%d", MAX_SESSIONS)
-            return False
-        try:
-            checked = self.checks.start(self.store.requests.get(digest), start, policy)
-            runner = self.runner if checked.intent.makes_shares else self.signing
-            runner.start(start, checked)
-        except Refusal as refusal:
-            self.decisions.refuse(digest, refusal)
-            return False
-        except MPCError as error:
-            # A request that no protocol can run is refused like any other; it must not end the node.
-            self.decisions.refuse(digest, Refusal("bad_session", str(error)))
-            return False
-        log.info("event=session_started session=%s attempt=%d", start.session_id[:16], start.attempt)
-        return True
 
     # local rules
 

@@ -149,6 +149,11 @@ class Signing:
                     del found[key]
             raise
 
+    @property
+    def running(self) -> int:
+        """In how many sessions it is."""
+        return len(self._sessions)
+
     def rounds(self) -> dict[str, int]:
         """Session id (hex) -> the round that it waits for."""
         return {session_id: session.round for session_id, session in self._sessions.items()}

@@ -1,8 +1,8 @@
 """kill -9 of each process while callers ask for signatures.
 
 Nothing stands still here: nodes hear by their streams, and a kill meets requests in every step. Each request
-must end signed once, or with a reason; and afterwards the vault still signs. The site has two web processes,
-of which `owner` is the one that has the vault: the other has to take it over.
+must end signed once, or with a reason where a node was killed; and afterwards the vault still signs. The site
+has two web processes, of which `owner` is the one that has the vault: the other has to take it over.
 """
 
 import os
@@ -88,6 +88,8 @@ def kill_while_signing(stack: Stack, vault_id: str, victim: str) -> str:
         assert made == 1 or (made == 0 and message not in known), f"{victim}: {message} was made {made} times"
     signed = sum(_is_signed(stack, each, callers) for each in callers.answered)
     assert signed, f"{victim}: nothing was signed"
+    # Only a node loses its sessions; with all the others the rows say how it goes on.
+    assert victim in MAIN or signed == len(callers.answered), f"{victim}: only {signed} were signed"
     last = stack.finished(vault_id, callers.ask("after all", "ecdsa"))
     assert last["status"] == "Success", last["state_reason"]
     return f"{signed} of {len(callers.answered)} signed, the others failed with a reason"

@@ -206,6 +206,9 @@ def refused(post: Post, name: str, letter: Letter) -> str:
     node = post.site.nodes[name]
     before = len(said(node))
     node.hear([news(json.dumps(letter))])
+    if node.starting.has_to_ask:  # and the site says the same again
+        node._process(news(json.dumps(letter)), node.policy())
+        node.hear([])
     assert len(said(node)) == before
     return next((each.key[1] for each in node.store.unsent.of(REFUSAL)), "")
 

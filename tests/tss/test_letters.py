@@ -3,8 +3,12 @@
 import pytest
 
 from signers.store.unsent import REFUSAL
+from signers.vault import signing, starting
 from tests.tss.posting import Post, batch, news
-from tss.models import TssRequest
+from tss.ceremonies import opening, supervisor
+from tss.models import Ceremony, TssRequest
+from tss.nodes import inbox
+from vaults.actors import Actor
 
 pytestmark = pytest.mark.slow
 
@@ -35,6 +39,47 @@ def test_letters_that_come_late_change_nothing(post: Post) -> None:
     assert post.site.logs() == before
     assert [node.store.unsent.of(REFUSAL) for node in post.site.nodes.values()] == [[], [], []]
     assert states(request) == ["Succeeded"]
+
+
+def go_on(post):
+    """As running nodes do, without the calls that they make only because time has passed."""
+    post.deliver()
+    for _ in range(100):
+        asking = [node for node in post.site.nodes.values() if node.has_more]
+        if not asking:
+            return
+        for node in asking:
+            node.sync_once(0)
+            node.hear([])
+        post.deliver()
+    pytest.fail("they never stop asking")
+
+
+def test_more_signatures_than_a_node_has_room_for_wait_for_their_turn(post, monkeypatch):
+    for module in (signing, inbox):
+        monkeypatch.setattr(module, "MAX_CEREMONIES", 4)
+    monkeypatch.setattr(starting, "_BY_LINES", 2)
+    requests = [post.site.ask("Sign", batch=batch(f"payment {number}")) for number in range(13)]
+    go_on(post)
+    assert states(*requests) == ["Succeeded"] * 13
+    assert Ceremony.objects.filter(request__in=requests).count() == 13
+
+
+def test_a_late_order_to_start_does_not_end_the_next_attempt(post):
+    ids = [node.identity.node_id for node in post.site.nodes.values()]
+    alice, bob, _ = post.site.nodes.values()
+    request = post.site.ask("Sign", batch=batch("payment"), source_node_ids=ids[:2])
+    for node in (alice, bob):
+        node.hear([news(each) for each in post.waiting.pop(node.identity.node_id)])
+    supervisor.fail(request.ceremonies.get(), actor=Actor.system("driver"), reason="timed out", blamed=[])
+    opening.start(request.pk)
+    alice.sync_once(0)
+    assert alice.store.requests.get(request.digest).attempt == 2
+    alice.hear([news(each) for each in post.waiting.pop(alice.identity.node_id)])
+    alice.sync_once(0)
+    go_on(post)
+    assert states(request) == ["Succeeded"]
+    assert request.ceremonies.count() == 2
 
 
 def test_lost_letters_are_found_by_calls(post: Post) -> None:
