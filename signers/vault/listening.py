@@ -47,6 +47,8 @@ class Listening:
         self._stream: Stream | None = None
         self._try_at = self._opened_at = self._whole_at = 0.0
         self._idle = 0
+        # Whether lines bring the node forward, and none has told it to look.
+        self._lively = False
 
     def step(self) -> bool:
         """Wait for something and deal with it; False where that came at once and brought nothing, too often.
@@ -71,8 +73,9 @@ class Listening:
         now = time.monotonic()
         if now >= self._whole_at:
             moved = self._node.sync_once(0)
-            # What this has led to is said, and what follows from that heard, at once.
-            busy = self._node.busy
+            # What this has led to is said, and what follows from that heard, at once. Not beside lively
+            # lines: each call would overtake one, and so lead to the next.
+            busy, self._lively = self._node.busy or self._lively, False
             self._whole_at = now if moved and not busy else now + (_BUSY_S if busy else _QUIET_S)
             if moved:
                 self._hear([], now)
@@ -83,9 +86,9 @@ class Listening:
     def _hear(self, news: list[News], now: float) -> bool:
         moved = self._node.hear(news)
         if self._node.has_more or any(each.look for each in news):
-            self._whole_at = now
+            self._whole_at, self._lively = now, False
         elif moved:
-            self._whole_at = min(self._whole_at, now + _BUSY_S)
+            self._whole_at, self._lively = min(self._whole_at, now + _BUSY_S), bool(news)
         return moved
 
     def _opened(self) -> Stream | None:
@@ -105,5 +108,5 @@ class Listening:
             log.info("event=no_stream detail=waiting in calls instead")
             self._try_at = now + _WITHOUT_S
             return None
-        self._stream, self._opened_at, self._whole_at = stream, now, 0.0
+        self._stream, self._opened_at, self._whole_at, self._lively = stream, now, 0.0, False
         return stream

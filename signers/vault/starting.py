@@ -40,7 +40,7 @@ class Starting:
         self._decisions = decisions
         self._runner = runner
         self._signing = signing
-        self._left_out = self._lacks_round = False
+        self._left_out = self._catches_up = self._lacks_round = False
 
     @property
     def has_to_ask(self) -> bool:
@@ -49,7 +49,8 @@ class Starting:
 
     def asking(self) -> None:
         """The node calls `sync` now."""
-        self._left_out, self._lacks_round = self._signing.running >= _BY_LINES, False
+        self._catches_up, self._lacks_round = self._left_out, False
+        self._left_out = self._signing.running >= _BY_LINES
 
     def follow(self, start: Start, policy: Policy, *, asked: bool) -> bool:
         """Whether it has begun. asked: the order is in an answer to `sync`."""
@@ -79,6 +80,6 @@ class Starting:
             self._decisions.refuse(digest, Refusal("bad_session", str(error)))
             return False
         # Its first round is complete already, and the line with that has gone by.
-        self._lacks_round |= asked and start.attempt == EARLY
+        self._lacks_round |= asked and self._catches_up and start.attempt == EARLY
         log.info("event=session_started session=%s attempt=%d", start.session_id[:16], start.attempt)
         return True

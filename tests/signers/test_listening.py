@@ -4,6 +4,7 @@ import json
 import threading
 from collections.abc import Iterable, Iterator
 from http.server import BaseHTTPRequestHandler
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -101,6 +102,23 @@ def test_it_looks_once_and_then_hears() -> None:
     # What comes after a while it asks for without waiting, too.
     assert set(ears.did) == {0}
     assert ears.heard == ["Rejected", "Expired"]
+
+
+@pytest.mark.parametrize(("line", "then"), [(closed("Rejected"), "listens"), ('{"look":true}', "calls")])
+def test_a_call_that_has_only_overtaken_lines_leads_to_no_other(monkeypatch, line, then):
+    now = [0.0]
+    monkeypatch.setattr(listening, "time", SimpleNamespace(monotonic=lambda: now[0]))
+    heard = News.from_json(json.loads(line))
+    ears = Ears("http://localhost")
+    steps = Listening(ears)
+    steps._stream = SimpleNamespace(take=lambda wait_s: ears.did.append("listens") or [heard])
+    steps.step()
+    steps.step()
+    now[0] += listening._BUSY_S
+    ears.sync_once = lambda wait_ms: ears.did.append("calls") or True
+    steps.step()
+    steps.step()
+    assert ears.did == [0, "listens", "calls", then]
 
 
 def test_a_stream_that_ends_at_once_is_not_opened_without_a_pause() -> None:

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from django.db.models import Q, QuerySet
+from django.db.models import OuterRef, Q, QuerySet, Subquery
 from django.utils import timezone
 
 from audit import rationing
@@ -27,6 +27,7 @@ from tss.models import (
     SignedBy,
     State,
     TssRequest,
+    Voter,
 )
 from tss.nodes import catching_up, codes, letters, proved
 from tss.proofs import to_base64
@@ -50,6 +51,10 @@ def _of_others(ceremony: Any, round: Any, index: Any) -> "QuerySet[Message, Any]
     return others.order_by("sender").values_list("envelope", flat=True)
 
 
+def _place(model: type[Voter | Participant], **where: Any) -> Subquery:
+    return Subquery(model.objects.filter(**where).values("pk"))
+
+
 # Asked with every call, and again whenever a waiting one is woken.
 _ROUND = Prepared(_of_others)
 _AWAITING = Prepared(
@@ -61,18 +66,22 @@ _AWAITING = Prepared(
     )
 )
 _WHOLE = Prepared(lambda requests: TssRequest.objects.filter(pk__in=requests).order_by("created_at"))
+# These two go from a few rows to the node's place in each. As a join, a young database that has no statistics
+# yet would begin with all that the node ever took part in.
 _CLOSED = Prepared(
     lambda node, known: (
-        TssRequest.objects.filter(voters__node=node, digest__in=known)
+        TssRequest.objects.alias(place=_place(Voter, request=OuterRef("pk"), node=node))
+        .filter(digest__in=known, place__isnull=False)
         .exclude(state__in=OPEN_STATES)
         .values_list("digest", "state")
     )
 )
-# From the few ceremonies to the node's places, and not from all that it ever took part in.
 _PLACES = Prepared(
-    lambda node, sessions: Participant.objects.filter(
-        ceremony__in=Ceremony.objects.filter(Q(state=CeremonyState.OPEN) | Q(pk__in=sessions)), node=node
-    ).select_related("ceremony")
+    lambda node, sessions: Participant.objects.select_related("ceremony").filter(
+        pk__in=Ceremony.objects.filter(Q(state=CeremonyState.OPEN) | Q(pk__in=sessions)).values(
+            place=_place(Participant, ceremony=OuterRef("pk"), node=node)
+        )
+    )
 )
 
 
