@@ -24,7 +24,7 @@ _Piece: TypeAlias = Callable[[], Callable[[], None]]
 # As many as there are connections to the database (config.database).
 _THREADS = 16
 # A thread gives its connection back after such a rest, and after so long anyway: pages need some too.
-_REST_S, _TURN_S = 0.05, 1.0
+_REST_S, _TURN_S = 0.25, 1.0
 
 
 class Workers:

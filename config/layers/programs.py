@@ -7,6 +7,7 @@ somebody else that had its name lead here could not send that.
 
 from collections.abc import Awaitable, Callable
 from functools import lru_cache, partial
+from http import HTTPStatus
 from typing import Any
 
 from asgiref.sync import iscoroutinefunction, sync_to_async
@@ -40,7 +41,7 @@ def answer_programs(get_response: Answer) -> Answer:
             request.get_host()  # raises DisallowedHost, which is a 400
         match = request.resolver_match = _resolved(request.path_info, settings.ROOT_URLCONF)
         response: Any = await _answered(match, request)
-        if isinstance(response, HttpResponse):
+        if isinstance(response, HttpResponse) and response.status_code != HTTPStatus.NO_CONTENT:
             response.headers.setdefault("Content-Length", str(len(response.content)))
         answered: HttpResponseBase = security.process_response(request, response)
         return answered

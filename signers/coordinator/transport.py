@@ -5,6 +5,7 @@ import secrets
 import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import lru_cache
+from http import HTTPStatus
 from ipaddress import ip_address
 from typing import Protocol, TypeVar
 from urllib.parse import urlsplit
@@ -272,6 +273,8 @@ def _read(parts: Iterator[bytes]) -> bytes:
 
 
 def _parse(status: int, data: bytes) -> Json:
+    if status == HTTPStatus.NO_CONTENT:
+        return {}
     try:
         value = parse_json(data, max_bytes=MAX_ANSWER_BYTES)
     except CanonicalError:

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import fields
+from functools import lru_cache
 from typing import Any, TypeVar
 
 from signers.store.database import Database
@@ -46,9 +47,13 @@ def put(
     key: columns, with commas; keep: columns that do not change then; where: it changes only if this is true,
     with `parameters` for its question marks.
     """
-    changes = (f"{name} = excluded.{name}" for name in row if name not in (*key.split(", "), *keep))
-    conflict = f"ON CONFLICT ({key}) DO UPDATE SET {', '.join(changes)}{' WHERE ' if where else ''}{where}"
-    return _insert(database, table, row, conflict, parameters) == 1
+    return _insert(database, table, row, _changing(tuple(row), key, tuple(keep), where), parameters) == 1
+
+
+@lru_cache(maxsize=128)
+def _changing(names: tuple[str, ...], key: str, keep: tuple[str, ...], where: str) -> str:
+    changes = (f"{name} = excluded.{name}" for name in names if name not in (*key.split(", "), *keep))
+    return f"ON CONFLICT ({key}) DO UPDATE SET {', '.join(changes)}{' WHERE ' if where else ''}{where}"
 
 
 def _insert(

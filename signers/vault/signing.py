@@ -11,7 +11,6 @@ order to start has passed the same checks as any other.
 
 import logging
 import secrets
-from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -48,7 +47,7 @@ from wire.session import early_signers, signing_context
 
 log = logging.getLogger("quorate.node")
 
-_MAX_OPEN_SHARES = 16
+_MAX_OPEN_SHARES, _MAX_ENDED = 16, 4 * MAX_CEREMONIES
 # How many requests may have prepared sessions, and for how long: much longer than sites begin with them.
 _MAX_EARLY, _EARLY_MS = 128, 60_000
 
@@ -127,7 +126,7 @@ class Signing:
         self.pairing = Pairing(store, identity.node_id, data_key)
         self._sessions: dict[str, _Session] = {}
         # The last that have ended, of which an order to start may still be on its way.
-        self._ended: deque[str] = deque(maxlen=4 * MAX_CEREMONIES)
+        self._ended: dict[str, None] = {}
         # Prepared sessions, by digest and then by session id.
         self._early: dict[str, dict[str, _Session]] = {}
         # Opened and checked once, for every session of a set; by the session that made it.
@@ -372,7 +371,9 @@ class Signing:
         return session is not None
 
     def _forget(self, session_id: str) -> _Session | None:
-        self._ended.append(session_id)
+        self._ended[session_id] = None
+        if len(self._ended) > _MAX_ENDED:
+            del self._ended[next(iter(self._ended))]
         return self._sessions.pop(session_id, None)
 
     def peer_abort(self, abort: PeerAbort) -> bool:

@@ -6,7 +6,7 @@ from django.test.utils import CaptureQueriesContext
 
 from runtime.prepared import Statement
 from runtime.together import Kind, Writing, new, together
-from vaults.models import Organisation
+from vaults.models import ApiKey, Organisation
 
 pytestmark = pytest.mark.embedded
 
@@ -66,3 +66,13 @@ def test_a_new_row_is_as_django_makes_it(db: None) -> None:
     assert Organisation.objects.get().pk == made.pk != new(Organisation).pk
     with pytest.raises(TypeError, match="nmae"):
         new(Organisation, nmae="Acme")
+
+
+def test_a_new_row_has_the_objects_that_it_names(db, django_assert_num_queries):
+    organisation = Organisation.objects.create(name="Acme")
+    with django_assert_num_queries(0):
+        made = new(ApiKey, organisation=organisation, member=None)
+        assert (made.organisation, made.organisation_id) == (organisation, organisation.pk)
+        assert (made.member, made.member_id) == (None, None)
+    assert made.valid_ips == []
+    assert made.valid_ips is not new(ApiKey).valid_ips

@@ -26,7 +26,7 @@ async def call(signer: Signer, url: str, content: bytes, **signed: Any) -> tuple
     } | signed
     headers = sign_request(signer.sign, **fields)
     response = await AsyncClient().post(url, data=content, content_type="application/json", headers=headers)
-    return response.status_code, json.loads(response.content)
+    return response.status_code, json.loads(response.content or "null")
 
 
 def body(**changes: Any) -> bytes:

@@ -119,9 +119,10 @@ def test_several_nodes_hand_in_at_once(site: Site) -> None:
         return await asyncio.gather(*map(call, site.signers, [ITEMS] * 3, bodies))
 
     answers = asyncio.run(run())
-    assert [status for status, _ in answers] == [200] * 3
-    errors = [[(each["item"], each["code"]) for each in answer["errors"]] for _, answer in answers]
-    assert errors == [[], [("decisions[0]", "bad_signature")], []]
+    assert [status for status, _ in answers] == [204, 200, 204]
+    assert [(each["item"], each["code"]) for each in answers[1][1]["errors"]] == [
+        ("decisions[0]", "bad_signature")
+    ]
     assert set(Approval.objects.values_list("node", flat=True)) == {alice.node_id, carol.node_id}
 
 

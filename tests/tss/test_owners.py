@@ -93,12 +93,9 @@ def test_calls_go_to_the_owner_once_it_is_known(
     become("one")
     owners.of(site.vault.pk)
     become("two")
-    assert asyncio.run(call(alice, ITEMS, items(alice.decision(request)))) == (200, {"errors": []})
+    assert asyncio.run(call(alice, ITEMS, items(alice.decision(request)))) == (204, None)
     assert asked == []
-    assert asyncio.run(call(alice, ITEMS, items(alice.decision(request, "withdraw")))) == (
-        200,
-        {"errors": []},
-    )
+    assert asyncio.run(call(alice, ITEMS, items(alice.decision(request, "withdraw")))) == (204, None)
     assert asyncio.run(call(Signer("Nobody"), ITEMS, items(), node_id=alice.node_id))[0] == 401
     status, answer = asyncio.run(call(alice, ITEMS, canonical_bytes({"decisions": []})))
     assert (status, answer["field"]) == (400, "messages")
@@ -121,8 +118,5 @@ def test_who_gets_no_answer_takes_the_call_itself(
     owners.of(site.vault.pk)
     become("two")
     for decision in ("approve", "withdraw"):
-        assert asyncio.run(call(alice, ITEMS, items(alice.decision(request, decision)))) == (
-            200,
-            {"errors": []},
-        )
+        assert asyncio.run(call(alice, ITEMS, items(alice.decision(request, decision)))) == (204, None)
     assert (Approval.objects.get().decision, Owner.objects.get().process) == ("withdraw", owner)

@@ -209,7 +209,8 @@ def _open(
     context_for = session_context if makes_shares else signing_context
     context = context_for(request, EARLY if early else request.attempt, dealers)
     now = facts.now
-    ceremony = Ceremony(
+    ceremony = new(
+        Ceremony,
         session_id=context.session_id().hex(),
         request=request,
         vault_id=request.vault_id,

@@ -9,6 +9,7 @@ from mpc import schemes
 from mpc.signing import SCHEMES, Signature
 from mpc.xpub import path_text
 from runtime.prepared import Prepared, Question
+from runtime.together import new
 from tss.ceremonies import rounds
 from tss.documents import intent_of, signing_context_of, source_statement
 from tss.models import Ceremony, SigningResult, State, TssRequest
@@ -41,7 +42,7 @@ def keep(request: TssRequest, signatures: tuple[Signature, ...]) -> None:
         | ({"recovery_id": each.recovery_id, "der": der(each.signature).hex()} if ecdsa else {})
         for each in signatures
     ]
-    add(SigningResult(request=request, signatures=rows))
+    add(new(SigningResult, request=request, signatures=rows))
 
 
 def question(request_id: str) -> Question:

@@ -7,6 +7,7 @@ import logging
 import time
 import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from http import HTTPStatus
 from typing import Any, TypeAlias
 
 from django.conf import settings
@@ -30,19 +31,26 @@ def answering(work: Callable[[Call], dict[str, Any]]) -> View:
     return _view(lambda call: in_thread(lambda: work(call)))
 
 
-def _view(answer: Callable[[Call], Awaitable[dict[str, Any]]]) -> View:
+def _view(answer: Callable[[Call], Awaitable[dict[str, Any] | None]]) -> View:
     @csrf_exempt
     async def view(request: HttpRequest) -> HttpResponse:
         try:
-            return JsonResponse(await answer(read_call(request)))
+            said = await answer(read_call(request))
         except ServiceError as error:
             return refusal(error)
+        return HttpResponse(status=HTTPStatus.NO_CONTENT) if said is None else JsonResponse(said)
 
     return view
 
 
+async def _items(call: Call) -> dict[str, Any] | None:
+    answer = await hand_in(call)
+    # A body goes out by itself, and would wake the node a second time.
+    return answer if answer["errors"] else None
+
+
 # A node that listens to its stream hands in what it has to say.
-items = _view(hand_in)
+items = _view(_items)
 
 
 async def _sync(call: Call) -> dict[str, Any]:

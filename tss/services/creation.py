@@ -38,7 +38,7 @@ from vaults.models import Node, NodeKind
 from wire.canonical import CanonicalError
 from wire.electorate import SOURCE, TARGET, Vote, voters, votes
 from wire.freeze import STOPPED
-from wire.intent import CURVES, SHARING_TYPES, Intent, Requester
+from wire.intent import CURVES, SHARING_TYPES, Intent, Requester, intent_digest
 from wire.session import protocols_of
 
 # Asks for the Refresh that a group's schedule is due for.
@@ -214,7 +214,8 @@ def _build(wish: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         encoded = intent.encode()
     except CanonicalError as error:
         raise invalid("description", error.message) from None
-    request = TssRequest(
+    request = new(
+        TssRequest,
         id=intent.request_id,
         organisation_id=wish.vault.organisation_id,
         vault=wish.vault,
@@ -226,7 +227,7 @@ def _build(wish: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         requester_member=wish.actor.member,
         replaces=wish.replaces,
         intent=encoded.decode(),
-        digest=intent.digest().hex(),
+        digest=intent_digest(encoded).hex(),
         manifest=draft.manifest.encode().decode(),
         source_manifest=source.held.group.manifest if source else "",
         policy=wish.vault.policy,
