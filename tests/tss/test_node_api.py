@@ -60,6 +60,13 @@ def test_request_is_offered_until_it_is_known(site: Site) -> None:
     assert lists(sync(alice)) == {}
 
 
+def test_p08_a_node_is_not_told_how_others_requests_have_ended(site: Site) -> None:
+    request = site.request()
+    [stranger] = site.join("Mallory")
+    services.cancel_request(actor=site.actor, request=request)
+    assert lists(sync(stranger, known=[request.digest])) == {}
+
+
 def test_whole_key_gen_through_the_node_api(site: Site) -> None:
     request = site.request()
     for signer in site.signers:
