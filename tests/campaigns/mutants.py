@@ -62,7 +62,11 @@ _HELD = (
     (("signers/checks", "policy conditions toml_file"), ("signers", "policy limits theft introductions")),
     (
         ("tss", "requests/voting requests/lifecycle ceremonies/attempts"),
-        ("tss", "votes approvals passkey_votes lifecycle stalled attempts signing early_rounds"),
+        (
+            "tss",
+            "votes approvals passkey_votes lifecycle stalled attempts signing early_rounds memory jobs"
+            " waiting_calls",
+        ),
     ),
     (("tss", "ceremonies/blame"), ("tss", "key_gen mailbox signing stalled")),
     (("waas", "signer_calls selectors"), ("waas", "refusals ceremonies refresh selecting")),

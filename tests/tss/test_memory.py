@@ -21,7 +21,7 @@ from tests.tss.test_signing import signing
 from tss import memory, owners, services
 from tss.ceremonies import mailbox, signatures, supervisor
 from tss.models import Approval, Ceremony, Message, Owner, SigningResult, TssRequest
-from tss.requests import voting
+from tss.requests import lifecycle, voting
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node
 from wire.abort import Abort
@@ -83,6 +83,22 @@ def test_an_approval_that_another_process_took_is_counted(owned: Site) -> None:
     assert vote(bob, request) == []
     assert fresh(request).state == "Running"
     check_books(request)
+
+
+def test_requests_that_are_read_anew_together_get_their_own_approvals(owned: Site) -> None:
+    first, second = (owned.request(**signing()) for _ in range(2))
+    alice, bob, _ = owned.signers
+    alice.decide(first)
+    bob.decide(second)
+    assert hand_in(bob, [bob.decision(first), bob.decision(second, "withdraw")]) == []
+    assert (fresh(first).state, fresh(second).state) == ("Running", "AwaitingApproval")
+    assert set(first.approvals.values_list("decision", flat=True)) == {"approve"}
+    check_books(first)
+
+
+def test_a_step_on_a_request_that_is_gone_says_so() -> None:
+    with pytest.raises(TssRequest.DoesNotExist):
+        lifecycle.with_fresh("0" * 32, print)
 
 
 def test_what_was_cancelled_elsewhere_takes_no_approval(owned: Site) -> None:
