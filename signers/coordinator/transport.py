@@ -155,7 +155,12 @@ class HttpTransport:
         )
 
     def hand_in(self, items: dict[str, Json]) -> Answer:
-        return read_answer(self.call(ITEMS_PATH, items, 0), News.from_json)
+        try:
+            return read_answer(self.call(ITEMS_PATH, items, 0), News.from_json)
+        except TransportError as error:
+            if error.status != HTTPStatus.NO_CONTENT:
+                raise
+            return News()  # all were taken
 
     def listen(self) -> Iterator[bytes]:
         """What the coordinator says from now on, in lines. Raises TransportError."""
@@ -273,8 +278,6 @@ def _read(parts: Iterator[bytes]) -> bytes:
 
 
 def _parse(status: int, data: bytes) -> Json:
-    if status == HTTPStatus.NO_CONTENT:
-        return {}
     try:
         value = parse_json(data, max_bytes=MAX_ANSWER_BYTES)
     except CanonicalError:

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from signers.coordinator.answers import News
-from signers.coordinator.transport import STREAM_PATH, HttpTransport, TransportError
+from signers.coordinator.transport import FREEZE_PATH, STREAM_PATH, HttpTransport, TransportError
 from signers.store.identity import Identity
 from signers.vault import listening
 from signers.vault.listening import Listening
@@ -70,6 +70,20 @@ def test_a_site_without_a_stream_is_called_and_waits() -> None:
         steps.step()
     assert ears.did == [MAX_WAIT_MS] * 2
     assert [path for path, _, _ in calls] == [STREAM_PATH]
+
+
+def test_an_answer_without_a_body_is_one_to_items_alone() -> None:
+    def nothing(request: BaseHTTPRequestHandler, body: bytes) -> None:
+        request.send_response(204)
+        request.end_headers()
+
+    with server(nothing) as (url, _):
+        ears = Ears(url)
+        assert not ears.transport.hand_in({}).errors
+        with pytest.raises(TransportError):
+            ears.transport.call(FREEZE_PATH, {}, 0)
+        Listening(ears).step()
+    assert ears.did == [MAX_WAIT_MS]
 
 
 def test_a_proxy_that_holds_lines_back_is_as_none(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,6 +18,7 @@ from signers.store.identity import Identity
 from tests.accounts.authenticator import Authenticator
 from tests.tss.nodes import SYSTEM, Signer, Site, and_close, fresh, run_job
 from tests.tss.syncing import ENROL, PEERS, SYNC, base64, body, call, lists, sync
+from tests.tss.test_signing import signing
 from tss import services
 from tss.jobs import JobKind
 from tss.models import Ceremony, Message
@@ -470,6 +471,14 @@ def test_no_more_starts_than_a_node_may_name(site: Site, monkeypatch: pytest.Mon
     assert lists(sync(alice, sessions={first.session_id: 0})) == {}
     alice.abort(first, 0, code="operator", message="stopped")
     assert [start["session_id"] for start in sync(alice)["starts"]] == [second.session_id]
+
+
+def test_a_change_of_shares_does_not_wait_behind_signatures(keyed: Site, monkeypatch) -> None:
+    monkeypatch.setattr(inbox, "MAX_CEREMONIES", 1)
+    signs = keyed.approve(keyed.request(**signing())).ceremonies.get()
+    refresh = keyed.started(type="Refresh")
+    [start] = sync(keyed.participants(signs)[0])["starts"]
+    assert start["session_id"] == refresh.session_id
 
 
 def test_poll_without_news_answers_after_its_time(site: Site) -> None:

@@ -211,7 +211,8 @@ def _known(node: Node, ask: Ask, news: News) -> None:
 
 def _ceremonies(node: Node, ask: Ask, news: News) -> None:
     places = _PLACES(node=node.pk, sessions=sorted(ask.sessions))
-    places.sort(key=lambda place: place.ceremony.started_at)
+    # The same order for all nodes; a change of shares does not wait behind a flood of signatures.
+    places.sort(key=lambda place: (not place.ceremony.changes_shares, place.ceremony.started_at))
     waits = [(each, ask.sessions[each.ceremony_id]) for each in places if each.ceremony_id in ask.sessions]
     rounds = [_round(each, round) for each, round in waits if _is_complete(each.ceremony, round)]
     others = [each.ceremony.request_id for each in places if each.ceremony_id not in ask.sessions]
