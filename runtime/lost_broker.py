@@ -1,9 +1,11 @@
 """Keeps a worker alive that loses Redis with a task in hand. Celery loads this (CELERY_IMPORTS).
 
-Kombu would hand the message back over a connection that it has taken apart, and the error of that ends the
-worker. Nothing rests on the message: the sweeper rings again.
+Kombu would hand the message back, or acknowledge it, over a connection that it has taken apart, and the error
+of that ends the worker. Nothing rests on the message: the sweeper rings again, and a job may come twice.
 """
 
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from celery import bootsteps, current_app
@@ -14,7 +16,15 @@ class NoHandBack(bootsteps.StartStopStep):
     requires = (Connection,)
 
     def start(self, consumer: Any) -> None:
-        consumer.connection.default_channel.do_restore = False
+        channel = consumer.connection.default_channel
+        channel.do_restore = False
+        for name in ("basic_ack", "basic_reject"):
+            setattr(channel, name, partial(_while_whole, channel, getattr(channel, name)))
+
+
+def _while_whole(channel: Any, answer: Callable[..., None], *args: Any, **kwargs: Any) -> None:
+    if channel.connection is not None:
+        answer(*args, **kwargs)
 
 
 current_app.steps["consumer"].add(NoHandBack)

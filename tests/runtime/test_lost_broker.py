@@ -3,15 +3,33 @@
 import os
 import signal
 import time
+from types import SimpleNamespace
 
 import pytest
 from celery import Celery
+from kombu import Connection
 
 from quickstart.processes import Processes, python
+from runtime.lost_broker import NoHandBack
 from tests.runtime import busy
 from tests.services import provide_redis
 
 pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize("answer", ["ack", "reject"])
+def test_a_message_is_answered_while_its_connection_is_whole_and_let_go_afterwards(answer):
+    with provide_redis() as server:
+        consumer = SimpleNamespace(connection=Connection(server.url))
+        NoHandBack(consumer).start(consumer)
+        queue = consumer.connection.SimpleQueue("jobs")
+        for number in range(2):
+            queue.put(number)
+        first, second = queue.get_nowait(), queue.get_nowait()
+        getattr(first, answer)()
+        assert queue.channel.client.hlen("unacked") == 1
+        consumer.connection.collect()
+        getattr(second, answer)()
 
 
 def test_a_busy_worker_takes_tasks_again_when_redis_is_back(tmp_path):
