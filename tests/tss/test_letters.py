@@ -61,7 +61,8 @@ def test_more_signatures_than_a_node_has_room_for_wait_for_their_turn(post, monk
     monkeypatch.setattr(starting, "_BY_LINES", 2)
     requests = [post.site.ask("Sign", batch=batch(f"payment {number}")) for number in range(13)]
     go_on(post)
-    assert states(*requests) == ["Succeeded"] * 13
+    # Nodes that are full of different ones go on by the calls that they make after a while.
+    assert states(*map(post.site.run, requests)) == ["Succeeded"] * 13
     assert Ceremony.objects.filter(request__in=requests).count() == 13
 
 
