@@ -1,8 +1,8 @@
 """Orders to start: which a node follows, which it refuses, and which it leaves to its next `sync`.
 
 A refusal names the request, so it ends whatever attempt is open when it arrives. An answer to `sync` has the
-open ones alone, the oldest first and no more than there is room for; a line of the stream may be late, and
-knows nothing of room.
+open ones alone, in one order for all nodes and no more than there is room for; a line of the stream may be
+late, and knows nothing of room.
 """
 
 import logging
@@ -40,6 +40,8 @@ class Starting:
         self._decisions = decisions
         self._runner = runner
         self._signing = signing
+        # Whether orders may wait for it at the site; whether they did when it last called `sync`; and whether
+        # one that it got there lacks its first round.
         self._left_out = self._catches_up = self._lacks_round = False
 
     @property
