@@ -1,6 +1,7 @@
 """What nodes are sent while it happens is enough to sign, and nothing rests on it."""
 
 import pytest
+from django.utils import timezone
 
 from signers.store.unsent import REFUSAL
 from signers.vault import signing, starting
@@ -9,6 +10,7 @@ from tss.ceremonies import opening, supervisor
 from tss.models import Ceremony, TssRequest
 from tss.nodes import inbox
 from vaults.actors import Actor
+from vaults.models import Node
 
 pytestmark = pytest.mark.slow
 
@@ -75,6 +77,22 @@ def test_who_has_passed_over_orders_to_start_asks_for_them_at_once(post, monkeyp
     requests = [post.site.ask("Sign", batch=batch(f"payment {n}"), source_node_ids=ids) for n in range(13)]
     go_on(post)
     assert states(*requests) == ["Succeeded"] * 13
+
+
+def test_ceremonies_that_began_in_one_moment_have_one_order_for_all_nodes(post, monkeypatch):
+    monkeypatch.setattr(inbox, "MAX_CEREMONIES", 4)
+    ids = [node.identity.node_id for node in post.site.nodes.values()]
+    alice, bob, _ = post.site.nodes.values()
+    requests = [post.site.ask("Sign", batch=batch(f"payment {n}"), source_node_ids=ids[:2]) for n in range(8)]
+    # The last first, so that the order of the rows is another.
+    for node in (alice, bob):
+        for letter in reversed(post.waiting.pop(node.identity.node_id)[:8]):
+            node.hear([news(letter)])
+    Ceremony.objects.filter(request__in=requests).update(started_at=timezone.now())
+    first = [each.ceremonies.get().session_id for each in sorted(requests, key=lambda each: each.pk)[:4]]
+    for row in Node.objects.filter(pk__in=ids[:2]):
+        told = inbox.read(row, inbox.Ask(frozenset(), {}, {}))
+        assert [each["session_id"] for each in told.starts] == first
 
 
 def test_a_late_order_to_start_does_not_end_the_next_attempt(post):

@@ -6,6 +6,7 @@ Everything is read from rows each time, so an answer that was lost is simply giv
 import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from django.db.models import OuterRef, Q, QuerySet, Subquery
@@ -211,8 +212,7 @@ def _known(node: Node, ask: Ask, news: News) -> None:
 
 def _ceremonies(node: Node, ask: Ask, news: News) -> None:
     places = _PLACES(node=node.pk, sessions=sorted(ask.sessions))
-    # The same order for all nodes; a change of shares does not wait behind a flood of signatures.
-    places.sort(key=lambda place: (not place.ceremony.changes_shares, place.ceremony.started_at))
+    places.sort(key=_turn)
     waits = [(each, ask.sessions[each.ceremony_id]) for each in places if each.ceremony_id in ask.sessions]
     rounds = [_round(each, round) for each, round in waits if _is_complete(each.ceremony, round)]
     others = [each.ceremony.request_id for each in places if each.ceremony_id not in ask.sessions]
@@ -224,6 +224,15 @@ def _ceremonies(node: Node, ask: Ask, news: News) -> None:
         read_approvals(*whole)
         with ahead(*(proofs.question(each, proofs.proved_with(each)) for each in whole)):
             _serve(node, ask, places, {each.pk: each for each in whole}, news)
+
+
+def _turn(place: Participant) -> tuple[bool, datetime, str]:
+    """One order for all nodes, or each could be full of ceremonies that wait for another.
+
+    A change of shares does not wait behind a flood of signatures. Those of one transaction have one time.
+    """
+    ceremony = place.ceremony
+    return not ceremony.changes_shares, ceremony.started_at, ceremony.request_id
 
 
 def _serve(
