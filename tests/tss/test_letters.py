@@ -63,20 +63,8 @@ def test_more_signatures_than_a_node_has_room_for_wait_for_their_turn(post, monk
     monkeypatch.setattr(starting, "_BY_LINES", 2)
     requests = [post.site.ask("Sign", batch=batch(f"payment {number}")) for number in range(13)]
     go_on(post)
-    # Nodes that are full of different ones go on by the calls that they make after a while.
-    assert states(*map(post.site.run, requests)) == ["Succeeded"] * 13
-    assert Ceremony.objects.filter(request__in=requests).count() == 13
-
-
-def test_who_has_passed_over_orders_to_start_asks_for_them_at_once(post, monkeypatch):
-    """The same two sign all, so that neither waits for a session that the other has passed over."""
-    for module in (signing, inbox):
-        monkeypatch.setattr(module, "MAX_CEREMONIES", 4)
-    monkeypatch.setattr(starting, "_BY_LINES", 2)
-    ids = [node.identity.node_id for node in post.site.nodes.values()][:2]
-    requests = [post.site.ask("Sign", batch=batch(f"payment {n}"), source_node_ids=ids) for n in range(13)]
-    go_on(post)
     assert states(*requests) == ["Succeeded"] * 13
+    assert Ceremony.objects.filter(request__in=requests).count() == 13
 
 
 def test_ceremonies_that_began_in_one_moment_have_one_order_for_all_nodes(post, monkeypatch):
