@@ -23,6 +23,7 @@ class NoHandBack(bootsteps.StartStopStep):
 
 
 def _while_whole(channel: Any, answer: Callable[..., None], *args: Any, **kwargs: Any) -> None:
+    # Kombu's `Connection.collect` leaves a channel without its connection.
     if channel.connection is not None:
         answer(*args, **kwargs)
 

@@ -97,18 +97,24 @@ class JsonClient:
         return self._prefix + path
 
     def post(
-        self, path: str, content: bytes, headers: dict[str, str], wait_s: float = 0, *, or_none: bool = False
+        self,
+        path: str,
+        content: bytes,
+        headers: dict[str, str],
+        wait_s: float = 0,
+        *,
+        may_be_empty: bool = False,
     ) -> Json:
         """The answer to `content`, which the server may take `wait_s` to give. Raises TransportError.
 
-        or_none: an answer without a body (204) is an empty object.
+        may_be_empty: an answer without a body (204) is an empty object.
         """
         try:
             status, parts = self._sent(path, content, headers, wait_s + _READ_MARGIN_S)
             data = _read(parts)
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise self._unreachable(error) from None
-        return {} if or_none and status == HTTPStatus.NO_CONTENT else _parse(status, data)
+        return {} if may_be_empty and status == HTTPStatus.NO_CONTENT else _parse(status, data)
 
     def lines(self, path: str, content: bytes, headers: dict[str, str]) -> Iterator[bytes]:
         """The lines of an answer that goes on, as they come. Raises TransportError, also after a silence."""
@@ -160,7 +166,7 @@ class HttpTransport:
         )
 
     def hand_in(self, items: dict[str, Json]) -> Answer:
-        answer = self._client.post(ITEMS_PATH, *self._signed(ITEMS_PATH, items), or_none=True)
+        answer = self._client.post(ITEMS_PATH, *self._signed(ITEMS_PATH, items), may_be_empty=True)
         return read_answer(answer, News.from_json)
 
     def listen(self) -> Iterator[bytes]:

@@ -74,7 +74,7 @@ def test_ceremonies_that_began_in_one_moment_have_one_order_for_all_nodes(post, 
     requests = [post.site.ask("Sign", batch=batch(f"payment {n}"), source_node_ids=ids[:2]) for n in range(8)]
     # The last first, so that the order of the rows is another.
     for node in (alice, bob):
-        for letter in reversed(post.waiting.pop(node.identity.node_id)[:8]):
+        for letter in reversed(post.waiting.pop(node.identity.node_id)):
             node.hear([news(letter)])
     Ceremony.objects.filter(request__in=requests).update(started_at=timezone.now())
     first = [each.ceremonies.get().session_id for each in sorted(requests, key=lambda each: each.pk)[:4]]
