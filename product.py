@@ -9,7 +9,7 @@ import sys
 import sysconfig
 from pathlib import Path
 
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 
 ROOT = Path(__file__).resolve().parent
 # "quorate" or "quorate_signer"; "" in a checkout.

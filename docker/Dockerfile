@@ -1,5 +1,5 @@
 # The coordinator, the service signer and the demo's nodes: one image, run with different commands (compose.yaml).
-# From the checkout: docker build --file docker/Dockerfile --tag quorate:0.2.0 .
+# From the checkout: docker build --file docker/Dockerfile --tag quorate:0.3.0 .
 # docs/containers.md says how to pin the base image by its digest, and how pip gets its settings.
 ARG PYTHON_IMAGE=python:3.13.7-slim-bookworm
 

@@ -12,7 +12,7 @@ x-hardened: &hardened
 
 x-coordinator: &coordinator
   <<: *hardened
-  image: quorate:0.2.0
+  image: quorate:0.3.0
   environment: &environment
     DJANGO_SETTINGS_MODULE: config.settings.production
     # The proxy's host name; 127.0.0.1 is for the health check and for nodes in the site's own network.
@@ -111,7 +111,7 @@ services:
   # A node like any other: set it up once by hand (docs/containers.md), then start it with this profile.
   service-signer:
     <<: *hardened
-    image: quorate:0.2.0
+    image: quorate:0.3.0
     profiles: [service-signer]
     command: ["quorate", "service-signer"]
     environment:
@@ -136,7 +136,7 @@ services:
 
   demo-alice: &demo_node
     <<: *hardened
-    image: quorate:0.2.0
+    image: quorate:0.3.0
     profiles: [demo]
     command: ["python", "-m", "quickstart.container", "node", "/demo", "alice"]
     volumes: ["demo:/demo"]

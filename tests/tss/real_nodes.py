@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from product import VERSION
 from signers.coordinator.answers import Answer, DecreeDocuments, News, read_introductions, read_lacking
 from signers.coordinator.transport import (
     HISTORY_PATH,
@@ -140,7 +141,7 @@ class RealSite:
     def enrol(self, name: str) -> None:
         card = self.nodes[name].store.card()
         code = vaults.create_enrolment_code(actor=SYSTEM, organisation=self.organisation, name=name)
-        vaults.enrol_node(code=code, holder_card=card.to_json(), software="0.2.0")
+        vaults.enrol_node(code=code, holder_card=card.to_json(), software=VERSION)
 
     def group(self, *names: str, type: str = "MainGroup", threshold: int = 2) -> Group:
         holders = [HolderChoice(self.nodes[name].identity.node_id) for name in names]
