@@ -8,6 +8,7 @@ shares of an older set only decides nothing.
 """
 
 from collections.abc import Callable, Collection, Iterable
+from dataclasses import replace
 
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
@@ -24,7 +25,7 @@ from wire.approval import APPROVE, Approval
 from wire.ballot import holder_cards
 from wire.canonical import CanonicalError
 from wire.fields import WireError
-from wire.intent import POLICY_CHANGE, ROLE_CHANGE, GroupReference, Intent
+from wire.intent import POLICY_CHANGE, RECOVERY, ROLE_CHANGE, GroupReference, Intent
 from wire.passkey import PasskeyApproval
 
 Known = Callable[[bytes], Collection[Approval | PasskeyApproval]]
@@ -54,6 +55,29 @@ def apply_decrees(
             raise Refusal("bad_decree", str(error)) from None
         except Refusal as error:
             raise Refusal("bad_decree", f"{error.code}: {error.message}") from None
+
+
+def past_main_changes(
+    peers: Peers, proofs: Proofs, anchor: Anchor, decrees: Iterable[DecreeDocuments]
+) -> list[Intent]:
+    """Return the valid changes of the Main group among `decrees` that the anchor already reflects."""
+    found = []
+    for decree in decrees:
+        try:
+            intent = Intent.parse(decree.intent.encode())
+            if intent.vault_id != anchor.vault_id or intent.source is None or is_later(intent, anchor):
+                continue
+            if intent.type == ROLE_CHANGE:
+                # The anchor does not say which group was Main at that time.
+                earlier = replace(anchor, main_group_id=intent.source.group_id)
+                _check_decided(peers, proofs, earlier, intent, intent.source, decree, ())
+                found.append(intent)
+            elif intent.type == RECOVERY:
+                _check_recovered(peers, proofs, intent, decree)
+                found.append(intent)
+        except (CanonicalError, WireError, MPCError, Refusal):
+            continue
+    return found
 
 
 def _apply(

@@ -8,7 +8,7 @@ from mpc.certificate import Certificate
 from mpc.errors import InvalidParameters
 from mpc.session import SessionContext
 from mpc.signing import EARLY, SigningContext
-from signers.checks import chain, change, roster, votes
+from signers.checks import chain, change, former_main, roster, votes
 from signers.checks import intent as intents
 from signers.checks.chain import Proofs
 from signers.checks.decrees import apply_decrees
@@ -105,6 +105,7 @@ class Checks:
         self._kept = Kept[_Electorate](store.database)
         self._data_key = data_key
         self._own_id = store.card().node_id
+        former_main.record_from_history(store)
 
     @property
     def _peers(self) -> roster.Peers:
@@ -364,6 +365,8 @@ class Checks:
             if anchors.group_of(target.certificate_hash) not in ("", target.group_id):
                 raise Refusal("target_mismatch", "the target's set is another group's")
         chain.check_newest(anchors, vault_id, source, source.epoch, "source")
+        if self._own_id in source_manifest.node_ids:
+            former_main.check_kept(anchors, self._peers, proofs, anchor, source, documents.decrees)
         held_epoch = held.statement.context.epoch if held else 0
         chain.check_newest(anchors, vault_id, target, held_epoch, "target")
         change.check_change(intent, source, held, anchor, manifest)

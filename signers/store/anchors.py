@@ -18,11 +18,15 @@ from signers.store.pins import Words
 from signers.store.rows import insert, put
 from signers.store.sealing import DataKey
 from wire.anchor import Anchor
-from wire.intent import RECOVERY, Intent, RetiredSets
+from wire.intent import RECOVERY, RETIRED, Intent, RetiredSets
 from wire.record import Record, Time
 
 _COLUMNS = "vault_id, anchor, checked_how, pinned_by, pinned_at"
 _MADE_HERE = "made with this node"
+# The highest epoch that a share set can have (wire.set_statement).
+_EVERY_EPOCH = 2**32 - 1
+# Prefix of a setting. Backups omit it, because the coordinator can show the RoleChange again.
+_KEPT = "kept_as_signing_group:"
 
 
 @dataclass(frozen=True)
@@ -105,7 +109,22 @@ class Anchors:
 
     def move_main(self, intent: Intent, data_key: DataKey) -> None:
         """The target group is Main, as the holders have approved (R16)."""
-        self._change(intent, data_key, main_group_id=intent.target.group_id, main_since=intent.not_before)
+        with self._database.transaction():
+            record = self.get(intent.vault_id, data_key)
+            if record is not None and intent.original_main:
+                self.note_former_main(intent.vault_id, record.anchor.main_group_id, intent.original_main)
+            self._change(intent, data_key, main_group_id=intent.target.group_id, main_since=intent.not_before)
+
+    def note_former_main(self, vault_id: str, group_id: str, outcome: str) -> None:
+        """Record what a RoleChange did to the old Main group: wire.intent.RETIRED or CONVERTED."""
+        if outcome == RETIRED:
+            self.retire_group(vault_id, group_id)
+        else:
+            insert(self._database, "settings", {"name": _KEPT + group_id, "value": vault_id}, once=True)
+
+    def was_kept(self, group_id: str) -> bool:
+        """Return whether a RoleChange kept this former Main group as a Signing group."""
+        return bool(self._database.rows("SELECT 1 FROM settings WHERE name = ?", (_KEPT + group_id,)))
 
     def _change(self, intent: Intent, data_key: DataKey, **changes: Any) -> None:
         record = self.get(intent.vault_id, data_key)
@@ -216,6 +235,10 @@ class Anchors:
         for each in sets:
             row = {"vault_id": vault_id, "group_id": each.group_id, "epoch": each.epoch}
             put(self._database, "retired", "vault_id, group_id", row, where="retired.epoch < excluded.epoch")
+
+    def retire_group(self, vault_id: str, group_id: str) -> None:
+        """Retire every share set of a group, including sets that this node has not seen."""
+        self.retire(vault_id, [RetiredSets(group_id, _EVERY_EPOCH, b"")])
 
     def is_retired(self, vault_id: str, group_id: str, epoch: int) -> bool:
         """Whether the group's set of this epoch was retired by a request that succeeded."""

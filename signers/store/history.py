@@ -47,6 +47,14 @@ class History:
         )
         return [str(digest) for (digest,) in rows]
 
+    def intents(self, *types: str) -> list[Intent]:
+        """Return the proved intents of these types."""
+        # LIKE only saves parsing the others: a description may contain the same word.
+        sql = "SELECT digest, documents FROM history WHERE proved = 1 AND documents LIKE ?"
+        texts = {row[0]: row[1] for type in types for row in self._database.rows(sql, (f"%{type}%",))}
+        found = (Intent.parse(_decode(text).intent.encode()) for text in texts.values())
+        return [intent for intent in found if intent.type in types]
+
     def get(self, digests: list[str]) -> list[DecreeDocuments]:
         """In the order asked for; what is not here is left out."""
         found = []

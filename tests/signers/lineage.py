@@ -254,8 +254,8 @@ class Lineage:
         manifest = self.manifest(group, names, threshold, "main", 1)
         return self._propose(RECOVERY, manifest, source, retires=(self.sets[MAIN].retired(),))
 
-    def change_role(self, group: str, source: str = MAIN) -> Proposal:
-        return self._propose(ROLE_CHANGE, self.sets[group].manifest, source, original_main="retired")
+    def change_role(self, group: str, source: str = MAIN, old_main: str = "retired") -> Proposal:
+        return self._propose(ROLE_CHANGE, self.sets[group].manifest, source, original_main=old_main)
 
     def change_policy(self, **changes: Any) -> Proposal:
         new = replace(self.policy, predecessor=self.policy.hash(), **changes)

@@ -124,7 +124,7 @@ def test_r12_a_policy_that_a_roster_of_strangers_approved(vault: Lineage) -> Non
 
 
 def promoted(vault: Lineage) -> None:
-    decreed(vault, vault.decide(vault.change_role(SIGNING), *"abde"))
+    decreed(vault, vault.decide(vault.change_role(SIGNING, old_main="signing"), *"abde"))
 
 
 def test_r16_the_promoted_group_is_main(vault: Lineage) -> None:

@@ -1,0 +1,80 @@
+"""Former Main groups: a RoleChange either retires the old Main group or keeps it as a Signing group (R16).
+
+Releases before 0.3.0 applied a RoleChange without recording which of the two it was. This module recovers the
+answer from the node's history. Where the history lacks the RoleChange, as in a restored backup, the node does
+not use the old Main group's share until the coordinator shows the RoleChange that kept the group.
+"""
+
+from collections.abc import Iterable
+
+from signers.checks.chain import Proofs
+from signers.checks.decrees import past_main_changes
+from signers.checks.roster import Peers
+from signers.coordinator.answers import DecreeDocuments
+from signers.errors import Refusal
+from signers.store.anchors import Anchors
+from signers.store.store import Store
+from wire.anchor import Anchor
+from wire.intent import CONVERTED, RECOVERY, RETIRED, ROLE_CHANGE, GroupReference, Intent
+
+
+def record_from_history(store: Store) -> None:
+    """Record what the RoleChanges in the node's history did to each old Main group."""
+    if not store.history.intents(ROLE_CHANGE):
+        return
+    changes = store.history.intents(ROLE_CHANGE, RECOVERY)
+    with store.database.transaction():
+        for anchor in (each.anchor for each in store.anchors.all()):
+            own = (each for each in changes if each.vault_id == anchor.vault_id)
+            first = store.anchors.group_of(anchor.certificate_hash)
+            for group_id, outcome in _outcomes(anchor, own, first).items():
+                store.anchors.note_former_main(anchor.vault_id, group_id, outcome)
+
+
+def check_kept(
+    anchors: Anchors,
+    peers: Peers,
+    proofs: Proofs,
+    anchor: Anchor,
+    source: GroupReference,
+    shown: Iterable[DecreeDocuments],
+) -> None:
+    """Refuse a share set of a former Main group unless a verified RoleChange kept the group for signing.
+
+    Raises Refusal: source_retired, or source_not_main, to which a coordinator responds with the vault's whole
+    history.
+    """
+    group_id = source.group_id
+    if source.role != "main" or group_id == anchor.main_group_id or anchors.was_kept(group_id):
+        return
+    changes = past_main_changes(peers, proofs, anchor, shown)
+    # A node that joined the group later has never seen the roster of the vault's first share set.
+    first = anchors.group_of(anchor.certificate_hash) or group_id
+    outcome = _outcomes(anchor, changes, first).get(group_id)
+    if outcome is None:
+        raise Refusal(
+            "source_not_main",
+            f"group {group_id} is no longer the Main group, and this node has seen no RoleChange that keeps"
+            " it as a Signing group: use another group",
+        )
+    anchors.note_former_main(anchor.vault_id, group_id, outcome)
+    if outcome != CONVERTED:
+        raise Refusal("source_retired", f"a RoleChange retired group {group_id}: use another group")
+
+
+def _outcomes(anchor: Anchor, changes: Iterable[Intent], first: str) -> dict[str, str]:
+    """Return RETIRED or CONVERTED by group id. `first` is the first Main group, or "" if it is unknown."""
+    main, outcomes = first, {}
+    for intent in sorted(changes, key=lambda each: each.not_before):
+        if intent.not_before > anchor.main_since or intent.source is None:
+            continue
+        if intent.type == ROLE_CHANGE:
+            # A RoleChange that a Recovery group decides does not name the old Main group.
+            outcomes[main if intent.source.role == "recovery" else intent.source.group_id] = (
+                intent.original_main
+            )
+        else:
+            outcomes |= {each.group_id: RETIRED for each in intent.retires}
+        main = intent.target.group_id
+        outcomes.pop(main, None)
+    return {group: outcome for group, outcome in outcomes.items() if group not in ("", anchor.main_group_id)}

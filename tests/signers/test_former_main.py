@@ -1,0 +1,77 @@
+"""A Main group that a RoleChange retires neither signs nor deals; a group that it keeps does (R16)."""
+
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from signers.backups import tables
+from signers.checks import Checks
+from tests.signers.lineage import MAIN, SIGNING, SPARE, Lineage, refusal
+
+pytestmark = pytest.mark.slow
+
+
+def promote(vault: Lineage, old_main: str, source: str = MAIN) -> None:
+    """Make the Signing group Main, and let node a apply the change."""
+    voters = "abde" if source == MAIN else "fgde"
+    vault.decrees.append(vault.decree(vault.decide(vault.change_role(SIGNING, source, old_main), *voters)))
+    assert refusal(lambda: vault.judge("a", vault.sign(SIGNING))) == "not_a_member"
+
+
+def as_left_by_0_2_0(vault: Lineage, name: str, *, history: bool) -> None:
+    """Remove what 0.2.0 did not record, and start the node again. A restored backup has no history."""
+    member = vault.members[name]
+    member.store.database.execute("DELETE FROM retired")
+    member.store.database.execute("DELETE FROM settings WHERE name LIKE 'kept%'")
+    if not history:
+        member.store.database.execute("DELETE FROM history")
+    member.checks = Checks(member.store, member.data_key)
+
+
+@pytest.mark.parametrize("source", [MAIN, SPARE])
+def test_r16_a_retired_main_group_neither_signs_nor_deals(vault, source):
+    promote(vault, "retired", source)
+    refresh = vault.refresh(MAIN)
+    refresh = refresh.with_manifest(replace(refresh.manifest, role="signing"))
+    for proposal in (vault.sign(MAIN), refresh, vault.reshare("abx", 2)):
+        assert refusal(partial(vault.judge, "a", proposal, decrees=())) == "source_retired"
+    back = vault.change_role(MAIN, source=SIGNING)
+    assert refusal(lambda: vault.judge("d", back)) == "target_retired"
+    assert [row[1] for row in tables.read(vault.members["a"].store.database)["retired"]] == [MAIN]
+
+
+def test_r16_a_kept_main_group_signs(vault):
+    promote(vault, "signing")
+    assert vault.judge("a", vault.sign(MAIN), decrees=()).voter
+
+
+@pytest.mark.parametrize("source", [MAIN, SPARE])
+def test_r16_an_upgraded_node_finds_the_retirement_in_its_history(vault, source):
+    promote(vault, "retired", source)
+    as_left_by_0_2_0(vault, "a", history=True)
+    assert refusal(lambda: vault.judge("a", vault.sign(MAIN), decrees=())) == "source_retired"
+
+
+def test_r16_an_upgraded_node_finds_in_its_history_that_the_group_was_kept(vault):
+    promote(vault, "signing")
+    as_left_by_0_2_0(vault, "a", history=True)
+    assert vault.judge("a", vault.sign(MAIN), decrees=()).voter
+
+
+@pytest.mark.parametrize("source", [MAIN, SPARE])
+def test_r16_without_history_a_former_main_group_signs_only_with_proof(vault, source):
+    promote(vault, "signing", source)
+    as_left_by_0_2_0(vault, "a", history=False)
+    assert refusal(lambda: vault.judge("a", vault.sign(MAIN), decrees=())) == "source_not_main"
+    unapproved = (replace(vault.decrees[0], decisions=vault.decrees[0].decisions[1:]),)
+    assert refusal(lambda: vault.judge("a", vault.sign(MAIN), decrees=unapproved)) == "source_not_main"
+    assert vault.judge("a", vault.sign(MAIN)).voter
+    assert vault.judge("a", vault.sign(MAIN), decrees=()).voter
+
+
+def test_r16_without_history_a_retired_main_group_does_not_sign(vault):
+    promote(vault, "retired")
+    as_left_by_0_2_0(vault, "a", history=False)
+    assert refusal(lambda: vault.judge("a", vault.sign(MAIN), decrees=())) == "source_not_main"
+    assert refusal(lambda: vault.judge("a", vault.sign(MAIN))) == "source_retired"
