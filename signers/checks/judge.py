@@ -21,7 +21,8 @@ from signers.errors import Refusal, utc
 from signers.store.anchors import NewestSet, holders_of
 from signers.store.kept import Kept
 from signers.store.private_keys import import_name
-from signers.store.requests import OPERATOR, PEER, RULE, SUCCEEDED, RequestRecord
+from signers.store.requests import CODE, OPERATOR, PEER, RULE, SUCCEEDED, RequestRecord
+from signers.store.requests import PASSKEY as PASSKEY_VOTE
 from signers.store.sealing import DataKey
 from signers.store.shares import ACTIVATED, FINAL
 from signers.store.store import Store
@@ -218,9 +219,15 @@ class Checks:
         return checked
 
     def _check_still_automatic(self, checked: CheckedRequest, policy: Policy) -> None:
-        """R35: a rule approved, and another request has used up its day since."""
-        by_rule = self._store.requests.decided_by(checked.digest.hex(), self._own_id) == RULE
-        if by_rule and policy.version > 1 and not checked.automatic:
+        """Refuse an approval that was given in a way that the rule which fits now does not accept (R35).
+
+        Approvals can be collected while `per_day` has room for each of them, and started after it is used up.
+        """
+        digest = checked.digest.hex()
+        accepted = {RULE: False, PASSKEY_VOTE: checked.by_passkey, CODE: checked.by_code}
+        origin = self._store.requests.decided_by(digest, self._own_id)
+        if policy.version > 1 and not checked.automatic and not accepted.get(origin, True):
+            self._store.requests.return_to_holder(digest, self._own_id)
             raise Refusal(
                 NOT_AUTOMATIC, "the rule that approved this does not fit any more, so the operator decides"
             )

@@ -12,12 +12,13 @@ from dataclasses import fields as members
 from functools import cached_property
 from typing import Annotated
 
+from signers.checks.fees import DEFAULT_FEES, maximum_fee
 from signers.checks.toml_file import Table, texts
 from signers.errors import Refusal, utc
 from signers.store.payments import DAY_MS, Payment
 from wire.amounts import Amounts, amounts, spoken, total, within
 from wire.book import EMPTY, Book, Payee
-from wire.effects.effect import NETWORK, Effect, Pay
+from wire.effects.effect import NETWORK, UNLIMITED, Allow, Effect, Pay
 from wire.effects.words import is_clear
 from wire.fields import Fields, WireError
 from wire.intent import Intent
@@ -105,14 +106,23 @@ class Wanted:
         places = ((each.asset.chain, each.to, each.asset.contract) for each in found)
         return {place: self.book.payee(*place) for place in places}
 
+    @cached_property
+    def fees(self) -> tuple[Amounts | None, ...]:
+        """Return the maximum fee of each transaction; None for a coin that the address book does not name."""
+        return tuple(maximum_fee(each.effects, self.book) for each in self.intent.readings)
+
     @property
     def payments(self) -> tuple[Payment, ...]:
-        """What is counted of it."""
+        """Return what counts towards `per_day`: payments, fees and allowances."""
         return tuple(
             Payment(
                 self.now,
                 frozenset(slots_of(self.intent, each)),
-                tuple((effect.asset, effect.amount) for effect in each.effects if isinstance(effect, Pay)),
+                tuple(
+                    (effect.asset, UNLIMITED if effect.amount is None else effect.amount)
+                    for effect in each.effects
+                    if isinstance(effect, Pay | Allow)
+                ),
             )
             for each in self.intent.readings
         )
@@ -121,11 +131,13 @@ class Wanted:
 @dataclass(frozen=True, kw_only=True)
 class Limits(Table):
     """to: names of payees in the vault's book; most: of one request; per_day: of all that this node signs of
-    a vault in 24 hours. What an amount does not name may not be paid. None: no such limit."""
+    a vault in 24 hours. What an amount does not name may not be paid. fee: the maximum fee of one
+    transaction, for the coins in which it differs from DEFAULT_FEES. None: no such limit."""
 
     to: Annotated[tuple[str, ...] | None, texts()] = None
     most: Annotated[Amounts | None, amounts(one_form=False)] = None
     per_day: Annotated[Amounts | None, amounts(one_form=False)] = None
+    fee: Annotated[Amounts | None, amounts(one_form=False)] = None
     hours: Annotated[Hours | None, Form(_hours, str)] = None
 
     @property
@@ -138,6 +150,22 @@ class Limits(Table):
         return (self.to, self.most, self.per_day) != (None,) * 3
 
     @property
+    def fee_limit(self) -> Amounts | None:
+        """Return the maximum fee of one transaction for each coin, or None if the rule limits no fee."""
+        return None if self.fee is None else {**DEFAULT_FEES, **self.fee}
+
+    def allows_fee(self, fee: Amounts | None) -> bool:
+        """Return whether one transaction may have this maximum fee; None stands for an unnamed coin."""
+        limit = self.fee_limit
+        if limit is None:
+            return True
+        if self.fee is None:
+            # Only the address book names some coins, so they have no default. Rules that were written before
+            # `fee` existed keep paying them, as long as another limit bounds the amount.
+            limit = {**(self.per_day or {}), **(self.most or {}), **limit}
+        return fee is not None and within(fee, limit)
+
+    @property
     def in_words(self) -> str:
         said = []
         if self.to is not None:
@@ -146,6 +174,10 @@ class Limits(Table):
             said.append(f"at most {spoken(self.most)} in a request")
         if self.per_day is not None:
             said.append(f"{spoken(self.per_day)} in 24 hours")
+        if (fees := self.fee_limit) is not None:
+            named = {*(self.most or ()), *(self.per_day or ()), *(self.fee or ())}
+            shown = {symbol: fees[symbol] for symbol in fees if symbol in named} or fees
+            said.append(f"a fee of at most {spoken(shown, 'or')} in a transaction")
         if self.hours is not None:
             said.append(f"{self.hours} UTC")
         return "; ".join(said)
@@ -175,6 +207,10 @@ class Limits(Table):
         """Whether it would ever be little enough."""
         return all(most is None or within(wanted.paid or {}, most) for most in (self.most, self.per_day))
 
+    def affords_fees(self, wanted: Wanted) -> bool:
+        """Return whether every transaction of the request is within the fee limit."""
+        return all(map(self.allows_fee, wanted.fees))
+
     def most_of(self, symbol: str) -> int:
         """For a rule that does not afford everything."""
         return min(most.get(symbol, 0) for most in (self.most, self.per_day) if most is not None)
@@ -194,11 +230,21 @@ class Limits(Table):
             return False  # it may be used up
         if self.for_payments and not other.for_payments:
             return False
+        if self.fee_limit is not None and not self._allows_fees_of(other):
+            return False
         return (
             (self.to is None or ANYBODY in self.to or (other.to is not None and {*self.to} >= {*other.to}))
             and (self.most is None or (other.most is not None and within(other.most, self.most)))
             and (self.hours is None or (other.hours is not None and self.hours.contains(other.hours)))
         )
+
+    def _allows_fees_of(self, other: "Limits") -> bool:
+        limits = [each for each in (other.most, other.per_day, other.fee_limit) if each is not None]
+        if not limits:
+            return False
+        # A token's limit says nothing about fees, which are paid in coins.
+        coins = {*DEFAULT_FEES, *(other.fee or ())}
+        return self.allows_fee({coin: min(each.get(coin, 0) for each in limits) for coin in coins})
 
 
 def _has_room_at(per_day: Amounts, wanted: Wanted) -> int:
@@ -206,7 +252,9 @@ def _has_room_at(per_day: Amounts, wanted: Wanted) -> int:
     signed = wanted.day()
 
     def has_room(forgotten: int) -> bool:
-        return within(_sum((*signed[forgotten:], *wanted.payments), wanted.book), per_day)
+        sums = _sum((*signed[forgotten:], *wanted.payments), wanted.book)
+        # An asset whose limit is used up, for example by an unlimited allowance, does not block the others.
+        return within({symbol: sums.get(symbol, 0) for symbol in wanted.paid or ()}, per_day)
 
     forgotten = bisect_left(range(len(signed)), True, key=has_room)
     return signed[forgotten - 1].time + DAY_MS if forgotten else wanted.now
@@ -251,11 +299,25 @@ def refusal(rules: Sequence[Limits], wanted: Wanted) -> Refusal:
         most = spoken({symbol: largest[symbol] for symbol in above})
         fees = ", with all fees" if wanted.book.coins(above) else ""
         return _no_rule(f"{spoken(above)} to {whom}{fees}: the largest is {most}")
+    if not any(each.affords_fees(wanted) for each in able):
+        return _fee_refusal(able[0], wanted)
+    able = [each for each in able if each.affords_fees(wanted)]
     rule = min(able, key=lambda each: each.opens_at(wanted))
     why = f" between {rule.hours} UTC" if rule.hours else ""
     why += f" up to {spoken(rule.per_day)} in 24 hours" if rule.per_day is not None else ""
     until = utc(rule.opens_at(wanted))
     return Refusal(NOT_NOW, f"the rule here allows this{why}: this node looks again at {until} by itself")
+
+
+def _fee_refusal(rule: Limits, wanted: Wanted) -> Refusal:
+    fee = next(each for each in wanted.fees if not rule.allows_fee(each))
+    if fee is None:
+        return _no_rule("a fee in a coin that the vault's address book does not name: add the coin to it")
+    limit = {symbol: (rule.fee_limit or {}).get(symbol, 0) for symbol in fee}
+    return _no_rule(
+        f"a fee of up to {spoken(fee)} in one transaction: the limit is {spoken(limit)}."
+        " Ask again with a lower fee, or raise `fee` in the rule"
+    )
 
 
 def _no_rule(what: str) -> Refusal:

@@ -23,7 +23,7 @@ The file (signers/checks/policy.example.toml shows all of it):
       may sign, default ["m"], all; `bare_digests`: true also signs digests and messages that hide one (R18),
       default false. What a caller tweaks needs the path "m", for a tweak leads from any key to
       any other;
-    - of Sign only, limits on payments (signers.checks.limits): `to`, `most`, `per_day`, `hours`.
+    - of Sign only, limits on payments (signers.checks.limits): `to`, `most`, `per_day`, `fee`, `hours`.
 """
 
 from dataclasses import dataclass
@@ -33,10 +33,12 @@ from pathlib import Path
 from typing import Annotated, Any
 
 from signers.checks.conditions import Signing
+from signers.checks.fees import DEFAULT_FEES
 from signers.checks.limits import Limits, Wanted, refusal
 from signers.checks.toml_file import Table, ids, parse, read_toml, tables, texts
 from signers.coordinator.transport import is_loopback
 from signers.errors import NodeError, Refusal
+from wire.amounts import Amounts
 from wire.effects.effect import Unknown
 from wire.fields import Fields, WireError
 from wire.intent import EXPORT, MAX_LIFETIME_MS, REFRESH, SIGN, TYPES, Intent
@@ -73,9 +75,25 @@ class Rule(Signing, Limits):
             and (self.bare_digests or not _forbidden(intent))
         )
 
+    @property
+    def pays_unattended(self) -> bool:
+        """Return whether the rule signs payments that its holder has not seen on the node's own channel."""
+        return self.action in (AUTO, BY_PASSKEY) and SIGN in self.types
+
+    @property
+    def fee_limit(self) -> Amounts | None:
+        if self.fee is None and self.pays_unattended and self.for_payments:
+            return DEFAULT_FEES
+        return super().fee_limit
+
     def fits(self, wanted: Wanted) -> bool:
         """Whether its limits allow what it concerns, now."""
-        return self.pays(wanted) and self.affords(wanted) and self.opens_at(wanted) <= wanted.now
+        return (
+            self.pays(wanted)
+            and self.affords(wanted)
+            and self.affords_fees(wanted)
+            and self.opens_at(wanted) <= wanted.now
+        )
 
     def takes(self, other: "Rule", type: str, vault: str, organisation: str) -> bool:
         """Whether all that the other rule fits of this type, vault and organisation would be this one's."""

@@ -112,7 +112,7 @@ def policy(context: Context) -> None:
         if why := idle.get(position) or unknown:
             click.echo(f"  WARNING: it never fits: {why}")
         if rule.action == AUTO and rule.for_payments and rule.most is None and rule.per_day is None:
-            click.echo("  WARNING: it limits no amount, and a fee alone can take everything")
+            click.echo("  WARNING: it limits no amount: set `per_day`, which also bounds repeated fees")
         for vault in sorted({*rule.vaults} - known):
             click.echo(f"  this node has no key of vault {vault}: is that its id?")
     if rules.passkey_alone:

@@ -238,6 +238,11 @@ class Requests:
         sql = "UPDATE decisions SET origin = ? WHERE digest = ? AND node_id = ? AND origin = ?"
         self._database.execute(sql, (origin, digest, node_id, RULE))
 
+    def return_to_holder(self, digest: str, node_id: str) -> None:
+        """Treat an approval by passkey or code like a rule's approval, which the holder can confirm again."""
+        sql = "UPDATE decisions SET origin = ? WHERE digest = ? AND node_id = ? AND origin IN (?, ?)"
+        self._database.execute(sql, (RULE, digest, node_id, PASSKEY, CODE))
+
 
 @lru_cache(maxsize=256)
 def _approval(text: str) -> Approval:
