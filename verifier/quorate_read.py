@@ -4,6 +4,9 @@ Copy it beside that program. It is written from the specifications that it names
 reader of Quorate's own nodes: two that agree are less likely to be wrong. Names and decimals of tokens are in
 no transaction: they come from the vault's policy, and none is guessed. Nothing is left out: what cannot be
 read is called so.
+
+With `old=True` a function finds the amounts that release 0.2.0 found, mistakes included. Its nodes counted
+a spending tier's approvals by them, so their receipts are checked by them too. They are never shown.
 """
 
 from __future__ import annotations
@@ -54,19 +57,23 @@ class Asset:
 
 
 class Effect:
-    """One of those below."""
+    """One of those below. via: the Safes whose transactions lead to it, the outermost first."""
+
+    via: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
 class Pay(Effect):
     """payer: "" for the key that signs, here and below; deadline: by when somebody has to hand it in, in Unix
-    seconds; None for no limit."""
+    seconds; None for no limit; rent: an upper bound for the deposit in a new token account on Solana."""
 
     asset: Asset
     amount: int
     to: str
     payer: str = ""
     deadline: int | None = None
+    rent: bool = False
+    via: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -81,6 +88,7 @@ class Allow(Effect):
     more: bool = False
     until: int | None = None
     deadline: int | None = None
+    via: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -89,6 +97,19 @@ class Call(Effect):
     contract: str
     selector: str
     caller: str = ""
+    via: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Owners(Effect):
+    """A change of a Safe's owners. threshold: None if it stays."""
+
+    chain: str
+    safe: str
+    added: str
+    removed: str
+    threshold: int | None
+    via: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -98,7 +119,11 @@ class Text(Effect):
 
 @dataclass(frozen=True)
 class Unknown(Effect):
+    """takeover: it may give a Safe away."""
+
     why: str
+    takeover: bool = False
+    via: tuple[str, ...] = ()
 
 
 # Chains by their ids: what people call them, and their coins (github.com/ethereum-lists/chains, MIT).
@@ -188,7 +213,16 @@ def approvals_to_pay(policy: Mapping[str, Any], found: Sequence[Reading]) -> int
 
 def say(effect: Effect, book: Book = NO_BOOK) -> str:
     """One sentence. Amounts are exact, and addresses whole."""
-    phrase = phrase_of(effect, book)
+    phrase, chain, actor = phrase_of(effect, book), "", ""
+    if isinstance(effect, (Pay, Allow)):
+        chain, actor = effect.asset.chain, effect.payer if isinstance(effect, Pay) else effect.owner
+    elif isinstance(effect, (Call, Owners)):
+        chain, actor = effect.chain, effect.caller if isinstance(effect, Call) else effect.safe
+    elif isinstance(effect, Unknown):
+        actor = effect.why
+    unnamed = [f"Safe {book.named(chain, each)}" for each in dict.fromkeys(effect.via) if each not in actor]
+    if unnamed:
+        phrase = f"through {', '.join(unnamed)}, {phrase}"
     return f"{phrase[0].upper()}{phrase[1:]}."
 
 
@@ -200,6 +234,8 @@ def phrase_of(effect: Effect, book: Book) -> str:
         if effect.to == NETWORK:
             return f"fee at most {paid}{payer}"
         whom = f"{book.named(chain, effect.to, effect.asset.contract)} on {spoken(chain)}{payer}"
+        if effect.rent:
+            return f"pay at most {paid} to {whom}, as rent for its token account"
         return f"pay {paid} to {whom}{handed_in(effect.deadline)}"
     if isinstance(effect, Allow):
         chain = effect.asset.chain
@@ -212,6 +248,13 @@ def phrase_of(effect: Effect, book: Book) -> str:
         caller = f" by {book.named(effect.chain, effect.caller)}" if effect.caller else ""
         what = f"{book.named(effect.chain, effect.contract)} on {spoken(effect.chain)}{caller}"
         return f"call {what} (0x{effect.selector}): what that does nobody here can tell"
+    if isinstance(effect, Owners):
+        owners = {"add": effect.added, "remove": effect.removed}
+        steps = [f"{verb} owner {book.named(effect.chain, who)}" for verb, who in owners.items() if who]
+        if effect.threshold is not None:
+            steps.append(f"set the threshold to {effect.threshold}")
+        where = f"{book.named(effect.chain, effect.safe)} on {spoken(effect.chain)}"
+        return f"CHANGE WHO CONTROLS Safe {where}: {' and '.join(steps)}"
     if isinstance(effect, Unknown):
         return f"do what nobody here can tell: {effect.why}"
     return "sign a text"
@@ -307,7 +350,7 @@ class Items:
         expect(not self.rest)
 
 
-def ethereum(message: bytes) -> Iterator[Effect]:
+def ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
     """Before they are signed: legacy ones, also by EIP-155, and EIP-2930, 1559, 4844 and 7702 (types 1 to 4).
     The fee comes last."""
     kind = message[0] if message[:1] in (b"\1", b"\2", b"\3", b"\4") else 0
@@ -349,7 +392,7 @@ def ethereum(message: bytes) -> Iterator[Effect]:
     if chain_id is None:
         yield Unknown("it names no chain, so that it can be sent on every one (EIP-155)")
     if to:
-        yield from call(chain, "", 0, to, value, data)
+        yield from call(chain, "", 0, to, value, data, old)
     else:
         yield Unknown(f"a new contract on {spoken(chain)}, which has {len(data)} bytes of code")
         if value:
@@ -369,28 +412,102 @@ def coin_of(chain: str) -> Asset:
 # --- Calls of contracts -------------------------------------------------------------------------------------
 
 
-def call(chain: str, caller: str, depth: int, to: bytes, value: int, data: bytes) -> Iterator[Effect]:
+def call(
+    chain: str, caller: str, depth: int, to: bytes, value: int, data: bytes, old: bool = False
+) -> Iterator[Effect]:
     """What happens if `caller` ("": the key that signs) calls a contract; depth: of accounts in between."""
     contract = public.ethereum_address(to)
     if value or not data:
-        yield Pay(coin_of(chain), value, contract, caller)
+        yield Pay(TRX if chain == "Tron" and not old else coin_of(chain), value, contract, caller)
     if not data:
         return
-    name = FUNCTIONS.get(data[:4].hex())
-    if name is None:
+    name, found = FUNCTIONS.get(data[:4].hex(), ""), None
+    with suppress(Unclear):
+        found = arguments(name, data[4:]) if name else None
+    if found is None:
         yield Call(chain, contract, data[:4].hex(), caller)
-        return
-    try:
-        found = arguments(name, data[4:])
-    except Unclear:
-        yield Call(chain, contract, data[:4].hex(), caller)
-        return
-    if name.startswith("execTransaction"):
-        yield from safe(chain, contract, depth + 1, found)
+        yield from dangers(chain, contract, depth, data)
+    elif data[:4].hex() in OF_SAFES:
+        yield from of_safe(chain, contract, depth, name.partition("(")[0], found, old)
     else:
-        yield from token(Asset(chain, contract), caller, name.partition("(")[0], found)
+        yield from token(Asset(chain, contract), caller, name.partition("(")[0], found, old)
 
 
+def dangers(chain: str, account: str, depth: int, data: bytes) -> Iterator[Effect]:
+    """Yield takeovers and owner changes in a call that is not fully decoded.
+
+    Arguments are found as Solidity's old decoder finds them: at any offset, and without their unused bits.
+    """
+    name, rest = {**OF_SAFES, **SEARCHED}.get(data[:4].hex()), data[4:]
+    if name is None:
+        return
+    function, _, types = name[:-1].partition("(")
+    found: list[Any] = []
+    for at, kind in enumerate(types.split(",")):
+        word = rest[32 * at : 32 * at + 32].ljust(32, b"\0")
+        number = int.from_bytes(word, "big")
+        if kind != "bytes":
+            found.append({"address": word[12:], "uint8": word[31]}.get(kind, number))
+            continue
+        last = number + 32 + int.from_bytes(rest[number : number + 32], "big")
+        if last > len(rest):
+            yield Unknown(f"a malformed transaction may take Safe {account} and all that it has", True)
+            return
+        found.append(rest[number + 32 : last])
+    for effect in of_safe(chain, account, depth, function, found, False):
+        if isinstance(effect, Owners) or (isinstance(effect, Unknown) and effect.takeover):
+            yield effect
+
+
+def of_safe(
+    chain: str, account: str, depth: int, function: str, found: Sequence[Any], old: bool
+) -> Iterator[Effect]:
+    """Yield what a function of OF_SAFES or SEARCHED does with the Safe at `account`."""
+    if function.startswith("exec"):
+        # Modules give only the first four arguments, and get no refund.
+        yield from safe(chain, account, depth + 1, [*found, *[0] * (10 - len(found))], old)
+        return
+    if function in ("approveHash", "signMessage"):
+        yield Unknown(f"an approved hash may stand for any transaction of Safe {account}", True)
+        return
+    named = [public.ethereum_address(each) for each in found if isinstance(each, bytes)]
+    if function in TAKEOVERS:
+        yield Unknown(f"{TAKEOVERS[function]} {named[0]} may take Safe {account} and all that it has", True)
+    elif function == "setGuard":
+        if any(found[0]):
+            yield Unknown(f"guard {named[0]} may lock Safe {account} for ever", True)
+    else:
+        added = named[-1] if function in ("addOwnerWithThreshold", "swapOwner") else ""
+        removed = named[1] if function in ("removeOwner", "swapOwner") else ""
+        yield Owners(chain, account, added, removed, None if function == "swapOwner" else found[-1])
+
+
+# Functions of a Safe by their selectors.
+OF_SAFES = {
+    "6a761202": "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)",
+    "610b5925": "enableModule(address)",
+    "f08a0323": "setFallbackHandler(address)",
+    "7de7edef": "changeMasterCopy(address)",
+    "d4d9bdcd": "approveHash(bytes32)",
+    "85a5affe": "signMessage(bytes)",
+    "0d582f13": "addOwnerWithThreshold(address,uint256)",
+    "f8dc5dd9": "removeOwner(address,address,uint256)",
+    "e318b52b": "swapOwner(address,address,address)",
+    "694e80c3": "changeThreshold(uint256)",
+}
+# Functions that stay unknown calls, and are only searched for dangers.
+SEARCHED = {
+    "e19a9dd9": "setGuard(address)",
+    "468721a7": "execTransactionFromModule(address,uint256,bytes,uint8)",
+    "5229073f": "execTransactionFromModuleReturnData(address,uint256,bytes,uint8)",
+    "7bb37428": "executeUserOp(address,uint256,bytes,uint8)",
+    "541d63c8": "executeUserOpWithErrorString(address,uint256,bytes,uint8)",
+}
+TAKEOVERS = {
+    "enableModule": "module",
+    "setFallbackHandler": "fallback handler",
+    "changeMasterCopy": "implementation",
+}
 # By the first four bytes of the Keccak hash of their names: ERC-20, ERC-721, ERC-1155 and Safe.
 FUNCTIONS = {
     "a9059cbb": "transfer(address,uint256)",
@@ -402,9 +519,8 @@ FUNCTIONS = {
     "f242432a": "safeTransferFrom(address,address,uint256,uint256,bytes)",
     "2eb2c2d6": "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)",
     "a22cb465": "setApprovalForAll(address,bool)",
-    "610b5925": "enableModule(address)",
     "d505accf": "permit(address,address,uint256,uint256,uint8,bytes32,bytes32)",
-    "6a761202": "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)",
+    **OF_SAFES,
 }
 MULTI_SEND = "8d80ff0a"
 # Safe's own code for it: 1.3.0, at two addresses for each of two contracts, and 1.4.1.
@@ -413,6 +529,8 @@ MULTI_SENDS = (
     *("40a2accbd92bca938b02010e17a5b8929b49130d", "a1dabef33b3b82c7814b6d82a79e50f4ac44102b"),
     *("38869bf66a61cf6bdb996a6ae40d5853fd43b526", "9641d764fc13c8b624c04430c7356c1c7c8102e2"),
 )
+# Those of 1.5.0, which call the Safe itself in place of the zero address.
+NEW_MULTI_SENDS = ("218543288004cd07832472d464648173c77d7eb7", "a83c336b20401af773b6219ba5027174338d1836")
 MAX_DEPTH = 4
 
 
@@ -447,7 +565,7 @@ def arguments(function: str, data: bytes) -> list[Any]:
     return found
 
 
-def token(asset: Asset, caller: str, function: str, found: Sequence[Any]) -> Iterator[Effect]:
+def token(asset: Asset, caller: str, function: str, found: Sequence[Any], old: bool) -> Iterator[Effect]:
     """`transferFrom` and `approve` mean an amount of a token, or one item of a collection."""
     chain, contract = asset.chain, asset.contract
     either = Asset(chain, contract, unsure=True)
@@ -460,9 +578,7 @@ def token(asset: Asset, caller: str, function: str, found: Sequence[Any]) -> Ite
         yield Allow(asset, found[1], first, caller, more=True)
     elif function == "permit":
         spender = public.ethereum_address(found[1])
-        yield Allow(asset, found[2], spender, first, deadline=end(found[3]))
-    elif function == "enableModule":
-        yield Unknown(f"module {first} may take Safe {contract} and all that it has")
+        yield Allow(asset, found[2], spender, first, deadline=end(found[3] or FOR_EVER))
     elif function == "setApprovalForAll":
         yield Allow(asset, None if found[1] else 0, first, caller)
     else:
@@ -478,29 +594,38 @@ def token(asset: Asset, caller: str, function: str, found: Sequence[Any]) -> Ite
         if len(numbers) != len(amounts):
             yield Unknown(f"a transfer in collection {contract} with more items than amounts, or fewer")
             return
+        if not numbers and not old:
+            yield Unknown(f"a call of collection {contract} that transfers no item")
         for at, number in enumerate(numbers):
             yield Pay(Asset(chain, contract, number=number), amounts[at], to, first)
         if data:
             yield Unknown(f"{len(data)} bytes that {to} gets with it")
 
 
-def safe(chain: str, account: str, depth: int, found: Sequence[Any]) -> Iterator[Effect]:
+def safe(chain: str, account: str, depth: int, found: Sequence[Any], old: bool) -> Iterator[Effect]:
     """A Safe's execTransaction: a call of its own; or the foreign code of a delegatecall, which may do
     anything with it, unless that is Safe's own for several calls."""
     if depth > MAX_DEPTH:
-        yield Unknown(f"a transaction of Safe {account} within too many others")
+        yield Unknown(f"a transaction of Safe {account} within too many others", True)
         return
     to, value, data, operation, _, _, gas_price, _, refund_to, _ = found
     steps = [(operation, to, value, data)]
-    if operation and to.hex() in MULTI_SENDS and data[:4].hex() == MULTI_SEND:
+    is_new = to.hex() in NEW_MULTI_SENDS and not old
+    if operation and (is_new or to.hex() in MULTI_SENDS) and data[:4].hex() == MULTI_SEND:
         with suppress(Unclear):
             steps = several(arguments("multiSend(bytes)", data[4:])[0])
-    for kind, *step in steps:
-        if kind:
-            code = public.ethereum_address(step[0])
-            yield Unknown(f"DELEGATECALL: code of {code} may take Safe {account} and all that it has")
-        else:
-            yield from call(chain, account, depth, *step)
+    for kind, target, amount, content in steps:
+        if is_new and not any(target):
+            target = bytes.fromhex(account[2:])
+        code = public.ethereum_address(target)
+        why = f"DELEGATECALL: code of {code} may take Safe {account} and all that it has"
+        done: Any = (
+            [Unknown(why, True)] if kind else call(chain, account, depth, target, amount, content, old)
+        )
+        for effect in done:
+            yield replace(effect, via=(account, *effect.via))
+    if not steps and not old:
+        yield Unknown(f"a call of Safe {account} with an empty batch")
     if gas_price:
         payee = public.ethereum_address(refund_to) if any(refund_to) else "whoever sends it"
         yield Unknown(f"Safe {account} pays {payee} for gas, and nothing here says how much")
@@ -701,7 +826,7 @@ SAFE = re.compile(
 )
 
 
-def authorized(read: Typed, signer: str) -> Iterator[Effect]:
+def authorized(read: Typed, signer: str, old: bool = False) -> Iterator[Effect]:
     """signer: the address of the key that signs. Names in the domain are free text: only contract and chain
     say what it is for."""
     kind, message = read.kind, read.message
@@ -713,7 +838,8 @@ def authorized(read: Typed, signer: str) -> Iterator[Effect]:
         return "" if address == signer else address
 
     if kind == PERMIT:
-        by, until = owner(message["owner"]), end(message["deadline"])
+        # Some tokens take a deadline of 0 for none.
+        by, until = owner(message["owner"]), end(message["deadline"] or FOR_EVER)
         asset = Asset(chain, contract)
         found.append(Allow(asset, message["value"], message["spender"], by, deadline=until))
     elif kind == DAI_PERMIT:
@@ -726,7 +852,8 @@ def authorized(read: Typed, signer: str) -> Iterator[Effect]:
     elif contract == PERMIT2 and ALLOWANCE.fullmatch(kind):
         for each in listed(message["details"]):
             amount = 2**256 - 1 if each["amount"] == 2**160 - 1 else each["amount"]
-            asset, until = Asset(chain, each["token"]), end(each["expiration"])
+            # 0 is the block that takes the permit, which may be any block up to the deadline.
+            asset, until = Asset(chain, each["token"]), end(each["expiration"] or message["sigDeadline"])
             deadline = end(message["sigDeadline"])
             found.append(Allow(asset, amount, message["spender"], until=until, deadline=deadline))
     elif contract == PERMIT2 and ONCE.fullmatch(kind):
@@ -737,13 +864,21 @@ def authorized(read: Typed, signer: str) -> Iterator[Effect]:
             found.append(Unknown(f"what {message['spender']} has to do for it ({', '.join(more)})"))
     elif contract and SAFE.fullmatch(kind):
         accounts = {name: bytes.fromhex(message[name][2:]) for name in ("to", "gasToken", "refundReceiver")}
-        found += safe(chain, contract, 1, list({**message, **accounts}.values()))
+        found += safe(chain, contract, 1, list({**message, **accounts}.values()), old)
     if not found or not contract:
         where = f"{contract or 'any contract'} on {spoken(chain)}"
         values = [*message.values()]
-        digest = len(values) == 1 and isinstance(values[0], bytes) and len(values[0]) == 32
-        hides = ": 32 bytes, as a digest has" if digest else ""
-        yield Unknown(f"typed data ({kind.partition('(')[0]}) for {where}{hides}")
+        name, hides = kind.partition("(")[0], ""
+        if len(values) == 1 and isinstance(values[0], bytes):
+            if len(values[0]) == 32:
+                hides = ": 32 bytes, as a digest has"
+            elif name == "SafeMessage" and text_of(values[0], "none") is None:
+                hides = f": {len(values[0])} bytes that may stand for any transaction"
+        yield Unknown(f"typed data ({name}) for {where}{hides}", bool(hides))
+        # ERC-4337. Without the second test a string could pass for an address.
+        if name == "SafeOp" and re.search(r"[(,]address safe[,)]", kind[: kind.index(")") + 1]):
+            data = message.get("callData")
+            yield from dangers(chain, message["safe"], 0, data) if isinstance(data, bytes) else ()
         return
     if "chainId" not in read.domain:
         yield Unknown("it names no chain, so that it counts on every one")
@@ -847,7 +982,7 @@ def newer(rest: Packed, size: int, signers: int) -> tuple[list[str], list[tuple[
     return keys, steps, int.from_bytes(settings[:8], "little") if mask & 3 else 0
 
 
-def solana(message: bytes) -> Iterator[Effect]:
+def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
     """Legacy, and versions 0 and 1. The fees come last."""
     version = message[0] if message[:1] in (b"\x80", b"\x81") else 0
     rest = Packed(message[1:] if version else message)
@@ -872,8 +1007,10 @@ def solana(message: bytes) -> Iterator[Effect]:
         return accounts[place] if place or signers > 1 else ""
 
     if tables:
-        yield Unknown("it works with accounts that are not in the message, but in tables on Solana")
-    units, unit_price, deposits = [], [], dict[int, int]()
+        programs = ", ".join(dict.fromkeys(accounts[program] for program, _, _ in steps))
+        why = "it works with accounts that are not in the message, but in tables on Solana"
+        yield Unknown(f"{why}, and calls {programs}" if programs else why)
+    units, unit_price = list[int](), list[int]()
     owners = {}
     for program, named, data in steps if not tables else ():
         # Makes an account for a token: payer, account, owner, token, and the programs of both.
@@ -881,15 +1018,15 @@ def solana(message: bytes) -> Iterator[Effect]:
             owner, token, tokens = (accounts[named[at]] for at in (2, 3, 5))
             if tokens in TOKEN_PROGRAMS:
                 owners[token_account(owner, tokens, token)] = owner
-                deposits[named[0]] = deposits.get(named[0], 0) + DEPOSIT
     for at, (program, named, data) in enumerate(steps):
         name, shape = accounts[program], (len(data), len(named))
-        if name == BUDGET_PROGRAM:
-            if data[:1] == b"\2" and shape == (5, 0):
-                units.append(int.from_bytes(data[1:], "little"))
-            elif data[:1] == b"\3" and shape == (9, 0):
-                unit_price.append(int.from_bytes(data[1:], "little"))
-        elif tables:
+        # Heap size, unit limit, unit price, size of loaded accounts. The runtime reads the number and ignores
+        # both the rest of the data and the accounts.
+        width = {1: 4, 2: 4, 3: 8, 4: 4}.get(data[0], 0) if data and name == BUDGET_PROGRAM else 0
+        if 0 < width < len(data):
+            if data[0] in (2, 3) and (not old or shape == (1 + width, 0)):
+                (units if data[0] == 2 else unit_price).append(int.from_bytes(data[1 : 1 + width], "little"))
+        elif tables or (old and name == BUDGET_PROGRAM):
             pass
         elif name == SYSTEM_PROGRAM and data[:4] == b"\2\0\0\0" and shape == (12, 2):
             amount = int.from_bytes(data[4:], "little")
@@ -906,17 +1043,18 @@ def solana(message: bytes) -> Iterator[Effect]:
             name == ACCOUNT_PROGRAM
             and len(named) == 6
             and data in (b"", b"\0", b"\1")
-            and accounts[named[5]] == TOKEN_PROGRAMS[0]
+            and accounts[named[5]] in TOKEN_PROGRAMS
         ):
-            pass  # a deposit, below; the newer program's may be higher
+            yield Pay(SOL, DEPOSIT, accounts[named[2]], payer(named[0]), rent=True)
+            # The newer program's deposit may be higher.
+            if accounts[named[5]] != TOKEN_PROGRAMS[0]:
+                yield Call("Solana", name, data[:8].hex())
         else:
             yield Call("Solana", name, data[:8].hex())
     # solana.com/docs/core/fees: a price in millionths for each unit, of which there are 1.4 million at most.
     most = min(max(units, default=1_400_000), 1_400_000)
     price = (most * max(unit_price, default=0) + 999_999) // 1_000_000
-    deposits[0] = deposits.get(0, 0) + 5000 * signers + (price if tip is None else tip)
-    for place in sorted(deposits, key=bool):
-        yield Pay(SOL, deposits[place], NETWORK, payer(place))
+    yield Pay(SOL, 5000 * signers + (price if tip is None else tip), NETWORK, payer(0))
 
 
 # --- Tron's transactions ------------------------------------------------------------------------------------
@@ -960,7 +1098,7 @@ def buffers(data: bytes, kinds: str) -> list[Any]:
     return found
 
 
-def tron(message: bytes) -> Iterator[Effect]:
+def tron(message: bytes, old: bool = False) -> Iterator[Effect]:
     """A payment, or the call of a contract, which are Ethereum's. The fee comes last."""
     raw = buffers(message, "b--b---n--b--n---n")
     number, wrapped = buffers(raw[10], "nb")
@@ -971,7 +1109,7 @@ def tron(message: bytes) -> Iterator[Effect]:
     payer, data = public.base58check(owner), b"".join(rest)
     if value or not data:
         yield Pay(TRX, value, public.base58check(to), payer)
-    for effect in call("Tron", payer, 0, to[1:], 0, data) if data else ():
+    for effect in call("Tron", payer, 0, to[1:], 0, data, old) if data else ():
         yield on_tron(effect)
     # For each byte with signature and result, and for an account that is new.
     fee = raw[17] + 1000 * (len(message) + 134) + 1_100_000
@@ -1008,18 +1146,73 @@ def cosmos(message: bytes) -> Iterator[Effect]:
 
 
 def cosmos_coin(chain: str, coin: bytes) -> tuple[Asset, int]:
-    name, amount = buffers(coin, "bb")
+    return named_coin(chain, *buffers(coin, "bb"))
+
+
+def named_coin(chain: str, name: bytes, amount: bytes) -> tuple[Asset, int]:
     expect(bool(re.fullmatch(b"[A-Za-z][A-Za-z0-9/:._-]{2,127}", name)))
     expect(bool(re.fullmatch(b"[1-9][0-9]{0,77}", amount)))
     return Asset(chain, name.decode()), int(amount)
 
 
-def buffered(message: bytes) -> Iterator[Effect]:
+def is_amino(text: str) -> bool:
+    """Return whether a Cosmos chain may execute the text. Login messages (ADR-036) have no chain id."""
+    if text.startswith('{"account_number":"0","chain_id":"","fee":'):
+        return False
+    return text.lstrip()[:1] == "{" and '"account_number"' in text and '"chain_id"' in text
+
+
+def members(value: Any, kinds: Mapping[str, type]) -> list[Any]:
+    """Return the members of a JSON object, which must have exactly these names and types."""
+    expect(isinstance(value, dict) and set(value) == set(kinds))
+    expect(all(isinstance(value[name], kind) for name, kind in kinds.items()))
+    return [value[name] for name in kinds]
+
+
+def amino(text: str) -> Iterator[Effect]:
+    """Yield the payments of a StdSignDoc (SIGN_MODE_LEGACY_AMINO_JSON). The fees come last."""
+    try:
+        document = json.loads(text)
+        again = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+    except (ValueError, RecursionError):
+        raise Unclear from None
+    expect(again.replace("&", "\\u0026").replace("<", "\\u003c").replace(">", "\\u003e") == text)
+    document.pop("timeout_height", None)
+    kinds = {"chain_id": str, "msgs": list, "memo": str, "fee": dict}
+    chain_id, steps, memo, fee, _, _ = members(
+        document, {**kinds, "account_number": object, "sequence": object}
+    )
+    expect(bool(steps) and bool(re.fullmatch("[A-Za-z0-9][A-Za-z0-9_.-]{0,49}", chain_id)))
+
+    def coins(given: list[Any]) -> Iterator[tuple[Asset, int]]:
+        for each in given:
+            name, amount = members(each, {"denom": str, "amount": str})
+            yield named_coin(f"{chain_id} (Cosmos)", name.encode(), amount.encode())
+
+    for step in steps:
+        name, value = members(step, {"type": str, "value": dict})
+        sender, to, amounts = members(value, {"from_address": str, "to_address": str, "amount": list})
+        accounts = [COSMOS_ACCOUNT.fullmatch(each.encode()) for each in (sender, to)]
+        expect(name == "cosmos-sdk/MsgSend" and all(accounts) and bool(amounts))
+        yield from (Pay(*coin, to, sender) for coin in coins(amounts))
+    if memo:
+        expect(text_of(memo.encode(), "none") is not None)
+        yield Text(memo)
+    fees, _ = members(fee, {"amount": list, "gas": object})
+    yield from (Pay(*coin, NETWORK, steps[0]["value"]["from_address"]) for coin in coins(fees))
+
+
+def buffered(message: bytes, old: bool = False) -> Iterator[Effect]:
     """Of Tron, or of a chain of Cosmos: no message is of both."""
     try:
-        yield from list(tron(message))
+        yield from list(tron(message, old))
     except Unclear:
         yield from cosmos(message)
+
+
+def tron_addresses(text: str) -> str:
+    """Return the text with each Ethereum address written as Tron writes it."""
+    return re.sub("0x([0-9a-fA-F]{40})", lambda each: public.base58check(bytes.fromhex(f"41{each[1]}")), text)
 
 
 def on_tron(effect: Any) -> Effect:
@@ -1028,8 +1221,10 @@ def on_tron(effect: Any) -> Effect:
     for name, value in vars(effect).items():
         if name == "asset":
             changes[name] = on_tron(value)
-        elif isinstance(value, str) and re.fullmatch("0x[0-9a-fA-F]{40}", value):
-            changes[name] = public.base58check(b"\x41" + bytes.fromhex(value[2:]))
+        elif name == "via":
+            changes[name] = tuple(map(tron_addresses, value))
+        elif isinstance(value, str):
+            changes[name] = tron_addresses(value)
     changed: Effect = replace(effect, **changes)
     return changed
 
@@ -1331,10 +1526,44 @@ class Own:
     path: tuple[int, ...]
     key: bytes
 
+    @property
+    def on_test(self) -> bool:
+        """Return whether the second step of the path is 1, as on all test networks (BIP 44)."""
+        return self.path[:2] == (PURPOSES[self.kind], 1)
 
-def own(script: bytes, said: set[tuple[int, ...]], root: public.ExtendedKey, near: Any = None) -> Own | None:
+
+def change_among(
+    inputs: Sequence[tuple[Own | None, Output]], outputs: Sequence[tuple[Own | None, Output]], old: bool
+) -> list[Own | None]:
+    """Return the key of each output that is change, else None.
+
+    Change is among the first thousand keys of a receiving or change branch. A usual account takes any amount.
+    Another account takes only what its own inputs bring, because anybody can pay dust to any account.
+    """
+    left: dict[Any, int] = {}
+    for key, coin in inputs:
+        if key:
+            account = key.kind, key.path[:-2], len(key.path)
+            left[account] = left.get(account, 0) + coin.amount
+    networks = {key.on_test for key, _ in inputs if key}
+    found = []
+    for key, coin in outputs:
+        is_change = False
+        if key and key.path[-2:-1] <= (1,) and key.path[-1:] < (1_000_000 if old else 1000,):
+            account = key.kind, key.path[:-2], len(key.path)
+            if old:
+                is_change = account in left
+            elif networks == {key.on_test}:
+                is_change = key.path[:-2] == (PURPOSES[key.kind], int(key.on_test), 0)
+                if not is_change and left.get(account, -1) >= coin.amount:
+                    is_change, left[account] = True, left[account] - coin.amount
+        found.append(key if is_change else None)
+    return found
+
+
+def own(script: bytes, said: set[tuple[int, ...]], root: public.ExtendedKey) -> Own | None:
     """The key below the root that spends the script, if it is where the PSBT says: the script is made again
-    from it. near: of change, where the inputs are, so that people find it again."""
+    from it."""
     kind = kind_of(script)
     if not kind or len(said) != 1:
         return None
@@ -1344,10 +1573,6 @@ def own(script: bytes, said: set[tuple[int, ...]], root: public.ExtendedKey, nea
     # Programs may begin at the account's key: then that is the first one, on Bitcoin or a test network.
     begins = [(), (PURPOSES[kind], 0, 0), (PURPOSES[kind], 1, 0)] if len(path) == 2 else [()]
     for full in [begin + path for begin in begins]:
-        if near is not None and (
-            (kind, full[:-2], len(full)) not in near or full[-2:-1] > (1,) or full[-1:] >= (1_000_000,)
-        ):
-            continue
         key = root.descend(full).key
         if script_of(kind, key) == script:
             return Own(kind, full, key)
@@ -1357,7 +1582,8 @@ def own(script: bytes, said: set[tuple[int, ...]], root: public.ExtendedKey, nea
 @dataclass(frozen=True)
 class Spend:
     """A PSBT as the owner of a root key reads it. spent: the outputs that its inputs spend; keys: the root's
-    for them, and `change` for outputs, None for others'; signing: the inputs that are signed."""
+    for them, and `change` for outputs, None for others'; signing: the inputs that are signed; mixed: the
+    root's keys are at both test and main paths."""
 
     coins: Coins
     inputs: Sequence[Fields]
@@ -1365,27 +1591,29 @@ class Spend:
     keys: Sequence[Own | None]
     change: Sequence[Own | None]
     signing: Sequence[int]
+    mixed: bool = False
 
     @classmethod
-    def read(cls, data: bytes, root: public.ExtendedKey, scheme: str) -> Spend:
+    def read(cls, data: bytes, root: public.ExtendedKey, scheme: str, old: bool = False) -> Spend:
         coins, inputs, outputs = read_psbt(data)
         expect(len({each.spends for each in coins.inputs}) == len(coins.inputs))
         spent = [spent_output(coins.inputs[at].spends, each, scheme) for at, each in enumerate(inputs)]
         total = sum(each.amount for each in spent)
         expect(sum(each.amount for each in coins.outputs) <= total <= MOST_SATOSHIS)
         keys = [own(spent[at].script, said_paths(each, 0x06, 0x16), root) for at, each in enumerate(inputs)]
-        near = {(each.kind, each.path[:-2], len(each.path)) for each in keys if each}
-        change = [
-            own(coins.outputs[at].script, said_paths(each, 0x02, 0x07), root, near)
+        paid = [
+            (own(coins.outputs[at].script, said_paths(each, 0x02, 0x07), root), coins.outputs[at])
             for at, each in enumerate(outputs)
         ]
+        change = change_among([(key, spent[at]) for at, key in enumerate(keys)], paid, old)
+        mixed = not old and len({key.on_test for key in (*keys, *(key for key, _ in paid)) if key}) > 1
         signing = [
             at for at, each in enumerate(keys) if each and (each.kind == "p2tr") == (scheme == "bip340")
         ]
         expect(0 < len(signing) <= 64)
         # SIGHASH_ALL, or taproot's DEFAULT: all others let somebody change the payment.
         expect(all(from_little(inputs[at].get(b"\3", b"")) in (0, 1) for at in signing))
-        return cls(coins, inputs, spent, keys, change, signing)
+        return cls(coins, inputs, spent, keys, change, signing, mixed)
 
     def items(self) -> list[dict[str, Any]]:
         return [self.item(at, key) for at, key in enumerate(self.keys) if key and at in self.signing]
@@ -1421,11 +1649,13 @@ class Spend:
     @property
     def asset(self) -> Asset:
         """By the paths of the keys (BIP 44), whose second step is 1 on all test networks."""
-        test = all(each.path[:2] == (PURPOSES[each.kind], 1) for each in self.keys if each)
+        test = all(each.on_test for each in self.keys if each)
         return TEST_BTC if test else BTC
 
     def effects(self) -> Iterator[Effect]:
         """The fee last."""
+        if self.mixed:
+            yield Unknown("it mixes test and main paths, so real coins may pass for test coins")
         others = [str(at) for at, key in enumerate(self.keys) if key is None]
         if others:
             yield Unknown(f"others pay a part of it, with input {', '.join(others)}")
@@ -1509,7 +1739,7 @@ def spent_output(spends: bytes, fields: Fields, scheme: str) -> Output:
 # Behind the byte 0x19 (EIP-191), by chains of Ethereum's kind.
 SIGNED_TEXT = re.compile(rb"\x19[ -~]+ Signed Message:\n")
 ETHEREUM_TEXT = b"\x19Ethereum Signed Message:\n"
-READERS: Mapping[tuple[str, str], Callable[[bytes], Iterator[Effect]]] = {
+READERS: Mapping[tuple[str, str], Callable[[bytes, bool], Iterator[Effect]]] = {
     ("ecdsa", "keccak256"): ethereum,
     ("ecdsa", "sha256"): buffered,
     ("ed25519", "none"): solana,
@@ -1519,7 +1749,7 @@ READERS: Mapping[tuple[str, str], Callable[[bytes], Iterator[Effect]]] = {
 BLANK = re.compile("[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\uffa0\U000e0100-\U000e01ef]")
 
 
-def read(scheme: str, hash: str, message: bytes) -> list[Effect]:
+def read(scheme: str, hash: str, message: bytes, old: bool = False) -> list[Effect]:
     """All that a signature over the message does; scheme, hash: as in a Sign request."""
     words = text_of(message, hash)
     texts: list[Effect] = [] if words is None else [Text(words)]
@@ -1527,9 +1757,14 @@ def read(scheme: str, hash: str, message: bytes) -> list[Effect]:
         return [Unknown(why), *texts]
     reader = READERS.get((scheme, hash))
     try:
-        found = list(reader(message)) if reader else []
+        found = list(reader(message, old)) if reader else []
     except Unclear:
         found = []
+    if not found and words is not None and is_amino(words) and not old:
+        try:
+            return list(amino(words))
+        except Unclear:
+            return [Unknown("a Cosmos transaction in amino JSON that is not a plain payment"), *texts]
     nothing = f"{len(message)} bytes that are no text, and no transaction that is known here"
     return found or texts or [Unknown(nothing)]
 
@@ -1557,12 +1792,12 @@ PAYLOADS = {
 HIDING = ("evm-typed", "psbt")
 
 
-def readings(intent: Mapping[str, Any]) -> list[Reading]:
+def readings(intent: Mapping[str, Any], old: bool = False) -> list[Reading]:
     """All that a Sign request signs, in order. Raises Fault where that is not what its payloads stand for."""
     sign = intent["sign"]
     payloads = sign.get("payloads")
     if payloads is None:
-        return [plain(sign, item["message"], item) for item in sign["items"]]
+        return [plain(sign, item["message"], item, old) for item in sign["items"]]
     found = []
     for position, payload in enumerate(payloads):
         what, kind = f"intent.sign.payloads[{position}]", payload["as"]
@@ -1574,10 +1809,12 @@ def readings(intent: Mapping[str, Any]) -> list[Reading]:
         try:
             if kind not in HIDING:
                 if kind != "raw":
-                    list(READERS[sign["scheme"], sign["hash"]](data))
-                found.append(plain(sign, payload["data"], item))
+                    list(READERS[sign["scheme"], sign["hash"]](data, old))
+                found.append(plain(sign, payload["data"], item, old))
                 continue
-            found.append(payment(intent, data) if kind == "psbt" else typed_message(intent, data, item))
+            found.append(
+                payment(intent, data, old) if kind == "psbt" else typed_message(intent, data, item, old)
+            )
         except Unclear:
             raise public.Fault(what, f"is no {kind} that can be read") from None
         own_path = kind != "psbt" or not payload["path"]
@@ -1589,10 +1826,12 @@ def readings(intent: Mapping[str, Any]) -> list[Reading]:
     return found
 
 
-def typed_message(intent: Mapping[str, Any], data: bytes, item: Mapping[str, Any]) -> Reading:
+def typed_message(
+    intent: Mapping[str, Any], data: bytes, item: Mapping[str, Any], old: bool = False
+) -> Reading:
     read, key = typed(data), root_of(intent).descend(item["path"]).key
     signer = public.ethereum_address(public.ethereum_account(key))
-    return Reading([{**item, "message": read.signed.hex()}], list(authorized(read, signer)), read.lines)
+    return Reading([{**item, "message": read.signed.hex()}], list(authorized(read, signer, old)), read.lines)
 
 
 def root_of(intent: Mapping[str, Any]) -> public.ExtendedKey:
@@ -1600,14 +1839,14 @@ def root_of(intent: Mapping[str, Any]) -> public.ExtendedKey:
     return public.extended_root(root)
 
 
-def payment(intent: Mapping[str, Any], data: bytes) -> Reading:
+def payment(intent: Mapping[str, Any], data: bytes, old: bool = False) -> Reading:
     """Of bitcoins."""
-    spend = Spend.read(data, root_of(intent), intent["sign"]["scheme"])
+    spend = Spend.read(data, root_of(intent), intent["sign"]["scheme"], old)
     return Reading(spend.items(), list(spend.effects()), list(spend.lines()), spend)
 
 
-def plain(sign: Mapping[str, Any], message: str, item: Mapping[str, Any]) -> Reading:
-    effects = read(sign["scheme"], sign["hash"], bytes.fromhex(message))
+def plain(sign: Mapping[str, Any], message: str, item: Mapping[str, Any], old: bool = False) -> Reading:
+    effects = read(sign["scheme"], sign["hash"], bytes.fromhex(message), old)
     lines = [line for each in effects if isinstance(each, Text) for line in each.text.split("\n")]
     return Reading([item], effects, lines)
 

@@ -1272,6 +1272,12 @@ def check_policies(document: Mapping[str, Any], intent: Mapping[str, Any]) -> di
     return policy
 
 
+def allows_old_decoding(intent: Mapping[str, Any]) -> bool:
+    """Return whether nodes older than 0.3.0 could sign, which decoded some transactions wrongly."""
+    parts = intent["min_software"].split(".")
+    return all(part.isascii() and part.isdigit() for part in parts) and [*map(int, parts)] < [0, 3, 0]
+
+
 def votes_of(intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[str, Any]) -> list[Vote]:
     """All votes that the request must win; holders: node ids of the target group."""
     everyone = Vote("target", holders, len(holders))
@@ -1288,7 +1294,9 @@ def votes_of(intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[
     if intent["type"] == "Sign" and "spending" in policy:
         reader = load_reader()
         require(reader is not None, "quorate_read.py", "is missing: copy it beside this program")
-        needed = max(needed, reader.approvals_to_pay(policy, reader.readings(intent)))
+        needed = max(
+            needed, reader.approvals_to_pay(policy, reader.readings(intent, allows_old_decoding(intent)))
+        )
     source = Vote("source", intent["eligible"], needed)
     if intent["type"] in ("PolicyChange", "Sign", "Export"):
         return [source]
@@ -1673,6 +1681,12 @@ def check_signed(checked: Checked, report: Report) -> None:
         report.holds(
             f"message {position} of {len(found)}",
             " ".join(reader.say(effect, book) for effect in each.effects),
+        )
+    wanted = reader.approvals_to_pay(checked.policy, found)
+    if wanted > checked.needed:
+        report.notes.append(
+            f"OLD DECODING: nodes before 0.3.0 demanded {checked.needed} approvals for this request. For what"
+            f" it really does, the policy's spending tiers require {wanted}"
         )
     if is_receipt:
         signed = check_signatures(document["signatures"], intent)

@@ -7,15 +7,18 @@ used; for an Export, a PolicyChange that could lower it, and a Sign that pays mu
 their own.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from wire.intent import EXPORT, POLICY_CHANGE, REFRESH, ROLE_CHANGE, SIGN, Intent
 from wire.manifest import Manifest
 from wire.payloads import Reading
 from wire.policy import VaultPolicy
+from wire.software import version_of
 
 SOURCE, TARGET = "source", "target"
+# The first release that decodes transactions as this one does.
+DECODING_SINCE = "0.3.0"
 
 
 @dataclass(frozen=True)
@@ -43,7 +46,12 @@ def votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> tuple[Vote
     if intent.source is None or intent.type == REFRESH:
         return (everyone,)
     needed = of_source(
-        intent.type, intent.source.threshold, intent.source.participants, policy, intent.readings
+        intent.type,
+        intent.source.threshold,
+        intent.source.participants,
+        policy,
+        intent.readings,
+        intent.min_software,
     )
     source = Vote(SOURCE, intent.eligible, needed)
     if intent.type in (POLICY_CHANGE, SIGN, EXPORT):
@@ -53,13 +61,31 @@ def votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> tuple[Vote
     return (source, everyone)
 
 
-def of_source(type: str, threshold: int, holders: int, policy: VaultPolicy, signed: Iterable[Reading]) -> int:
-    """How many source holders must approve. threshold, holders: of the source group; signed: by a Sign."""
+def of_source(
+    type: str,
+    threshold: int,
+    holders: int,
+    policy: VaultPolicy,
+    signed: Iterable[Reading],
+    min_software: str = DECODING_SINCE,
+) -> int:
+    """How many source holders must approve. threshold, holders: of the source group; signed: by a Sign.
+
+    Where older nodes may take part, their count of the spending tier must be met too. The current count
+    always applies, so a low `min_software` can only raise the number.
+    """
+    current, legacy = tier_approvals(policy, tuple(signed))  # R35
+    if version_of(min_software) >= version_of(DECODING_SINCE):
+        legacy = 0
     # Never fewer than the protocol needs, whatever a policy says.
-    return max(
-        threshold,
-        policy.approvals(type, holders),
-        policy.approvals_to_pay(effect for each in signed for effect in each.effects),  # R35
+    return max(threshold, policy.approvals(type, holders), current, legacy)
+
+
+def tier_approvals(policy: VaultPolicy, signed: Sequence[Reading]) -> tuple[int, int]:
+    """Return the approvals that the spending tiers require by the current decoding, and by that of 0.2.0."""
+    return (
+        policy.approvals_to_pay(effect for each in signed for effect in each.effects),
+        policy.approvals_to_pay(effect for each in signed for effect in each.legacy_effects),
     )
 
 

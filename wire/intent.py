@@ -15,7 +15,7 @@ from mpc.xpub import ExtendedPublicKey
 from wire.batch import Batch
 from wire.fields import Fields, WireError
 from wire.manifest import MAX_PARTICIPANTS, ROLES
-from wire.payloads import Reading, completed, read
+from wire.payloads import Reading, derived, read
 from wire.record import (
     Hash,
     Id,
@@ -254,7 +254,7 @@ class Intent(Record):
     def _check_payloads(self, batch: Batch, path: str) -> None:
         """Nobody can show one thing and have another signed (R34)."""
         try:
-            right = completed(batch, self._root(batch))
+            right = derived(batch, self._root(batch))
         except WireError as error:
             raise WireError(f"{path}.{error.field}", error.message) from None
         except MPCError as error:

@@ -13,7 +13,7 @@ from wire.amounts import spoken, within
 from wire.book import EMPTY, Book, Payee
 from wire.canonical import Json
 from wire.effects import chains
-from wire.effects.words import is_clear, summary
+from wire.effects.words import cautions, summary
 from wire.intent import (
     CONVERTED,
     EXPORT,
@@ -407,8 +407,7 @@ def _cautions(documents: Documents) -> Iterable[str]:
         yield "Whoever has one private key below the root and the root extended public key has it all (R19)."
     if intent.type == IMPORT:
         yield "Whoever had the whole private key before still has it. New shares do not change that."
-    if not all(map(is_clear, chain.from_iterable(each.effects for each in intent.readings))):
-        yield "Nobody here can tell all that this does. If you cannot either, reject it (R34)."
+    yield from cautions(chain.from_iterable(each.effects for each in intent.readings))
     if intent.sign:
         yield from lasting.notes(intent.sign)
     if intent.type not in (POLICY_CHANGE, SIGN, EXPORT) and intent.operators_needed < 2:

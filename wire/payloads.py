@@ -55,6 +55,10 @@ class Reading(Protocol):
     @property
     def effects(self) -> tuple[Effect, ...]: ...
 
+    @property
+    def legacy_effects(self) -> tuple[Effect, ...]:
+        """Return the effects with the amounts that release 0.2.0 found (see wire.effects)."""
+
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         """What a caller wants the signatures of the items for; nothing where nobody here knows."""
 
@@ -83,6 +87,10 @@ class Message:
     def effects(self) -> tuple[Effect, ...]:
         return reader.effects(self.scheme, self.hash, self.item.message)
 
+    @property
+    def legacy_effects(self) -> tuple[Effect, ...]:
+        return reader.effects(self.scheme, self.hash, self.item.message, legacy=True)
+
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         return finished(self.scheme, self.hash, self.item.message, *signatures)
 
@@ -106,7 +114,15 @@ class TypedMessage:
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
-        return tuple(authorizations.effects(self.read, ethereum(self.root.derive(self.path).key)))
+        return tuple(authorizations.effects(self.read, self._signer))
+
+    @property
+    def legacy_effects(self) -> tuple[Effect, ...]:
+        return tuple(authorizations.effects(self.read, self._signer, legacy=True))
+
+    @cached_property
+    def _signer(self) -> str:
+        return ethereum(self.root.derive(self.path).key)
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         return finished(ECDSA, _KECCAK, self.read.signed, *signatures)
@@ -178,6 +194,27 @@ def read(batch: Batch, root: ExtendedPublicKey) -> tuple[Reading, ...]:
 
 
 def completed(batch: Batch, root: ExtendedPublicKey) -> Batch:
+    """Return the batch of a new request, as `derived` does. Raises WireError, also as `check_networks`."""
+    batch = derived(batch, root)
+    check_networks(readings(batch, root))
+    return batch
+
+
+def check_networks(signed: Sequence[Reading]) -> None:
+    """Raise WireError for a PSBT that mixes test and main paths.
+
+    The check is not part of parsing, because intents that release 0.2.0 stored must still open.
+    """
+    for position, each in enumerate(signed):
+        if isinstance(each, Spend) and each.mixes_networks:
+            raise WireError(
+                f"payloads[{position}].data",
+                "the PSBT mixes the vault's test paths (m/84/1/... and the like) with its main paths: spend"
+                " the coins of each network in a separate PSBT, with change on the same network",
+            )
+
+
+def derived(batch: Batch, root: ExtendedPublicKey) -> Batch:
     """What an intent has for these payloads: hash and items as they give them, and the payloads only if the
     items do not show it all. Raises WireError."""
     hashes = {batch.hash, *(_KINDS[each.kind].hash for each in batch.payloads)} - {""}

@@ -29,3 +29,12 @@ def script(character: str) -> str:
 def scripts(word: str) -> set[str]:
     """Those of its letters."""
     return {script(character) for character in word} - {""}
+
+
+def visible_text(data: bytes) -> str | None:
+    """Return the UTF-8 text of the data, or None unless it has only visible characters and line breaks."""
+    try:
+        text = data.decode()
+    except UnicodeDecodeError:
+        return None
+    return text if all(map(is_visible, text.replace("\n", ""))) else None

@@ -5,6 +5,7 @@ from signers.errors import Refusal
 from wire.canonical import CanonicalError
 from wire.fields import WireError
 from wire.intent import CURVES, MAX_LIFETIME_MS, POLICY_CHANGE, Intent
+from wire.payloads import check_networks
 from wire.policy import VaultPolicy
 from wire.session import protocols_of
 from wire.software import version_of
@@ -46,6 +47,14 @@ def check_protocol(intent: Intent) -> None:
         raise Refusal("unknown_protocol", f"this node does not run {intent.protocol} for a {intent.type}")
     if not intent.curves or intent.curves != tuple(curve for curve in CURVES if curve in intent.curves):
         raise Refusal("bad_curves", f"curves must be some of {', '.join(CURVES)} in that order")
+
+
+def check_payloads(intent: Intent) -> None:
+    """Refuse a PSBT that mixes test and main paths, whatever the node's rules allow (R34)."""
+    try:
+        check_networks(intent.readings)
+    except WireError as error:
+        raise Refusal("mixed_networks", str(error)) from None
 
 
 def check_time(intent: Intent, now: int) -> None:

@@ -122,6 +122,7 @@ class Checks:
         intent = intents.parse_intent(documents.intent)
         intents.check_software(intent)
         intents.check_protocol(intent)
+        intents.check_payloads(intent)
         self._check_organisation(intent)
         self.check_time(intent)
         found = self._electorate(intent, documents, policy)

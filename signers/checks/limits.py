@@ -18,7 +18,7 @@ from signers.errors import Refusal, utc
 from signers.store.payments import DAY_MS, Payment
 from wire.amounts import Amounts, amounts, spoken, total, within
 from wire.book import EMPTY, Book, Payee
-from wire.effects.effect import NETWORK, UNLIMITED, Allow, Effect, Pay
+from wire.effects.effect import NETWORK, UNLIMITED, Allow, Effect, OwnerChange, Pay
 from wire.effects.words import is_clear
 from wire.fields import Fields, WireError
 from wire.intent import Intent
@@ -112,6 +112,19 @@ class Wanted:
         return tuple(maximum_fee(each.effects, self.book) for each in self.intent.readings)
 
     @property
+    def unknown_safes(self) -> tuple[str, ...]:
+        """Return the paying Safes that the address book does not list: any contract can pose as a Safe."""
+        safes = (
+            (each.asset.chain, safe) for each in self.effects if isinstance(each, Pay) for safe in each.via
+        )
+        return tuple(safe for chain, safe in dict.fromkeys(safes) if self.book.payee(chain, safe) is None)
+
+    @property
+    def changes_owners(self) -> bool:
+        """Return whether the request changes who controls a Safe."""
+        return any(isinstance(each, OwnerChange) for each in self.effects)
+
+    @property
     def payments(self) -> tuple[Payment, ...]:
         """Return what counts towards `per_day`: payments, fees and allowances."""
         return tuple(
@@ -200,7 +213,10 @@ class Limits(Table):
         names = self.to if self.to is not None else (ANYBODY,)
         return wanted.paid is not None and (
             ANYBODY in names
-            or all(each is not None and each.name in names for each in wanted.payees.values())
+            or (
+                not wanted.unknown_safes
+                and all(each is not None and each.name in names for each in wanted.payees.values())
+            )
         )
 
     def affords(self, wanted: Wanted) -> bool:
@@ -289,6 +305,9 @@ def refusal(rules: Sequence[Limits], wanted: Wanted) -> Refusal:
     whom = _listed([f"{each.name} ({to})" if each else to for (_, to, _), each in wanted.payees.items()])
     if not rules and paid is None:
         return _no_rule("what is not only payments of money that the vault's book names")
+    if not rules and wanted.unknown_safes:
+        safes = _listed(wanted.unknown_safes)
+        return _no_rule(f"payments to {whom} through Safe {safes}, which is not in the vault's address book")
     if not rules:
         return _no_rule(f"payments to {whom}")
     able = [each for each in rules if each.affords(wanted)]

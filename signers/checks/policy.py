@@ -159,6 +159,11 @@ class Policy(Table):
         rule = next((rule for rule in concerned if intent.sign is None or rule.fits(wanted)), None)
         if rule is None and concerned:
             raise refusal(concerned, wanted)
+        if rule is None and named and wanted.changes_owners:
+            raise Refusal(
+                "no_rule",
+                'no automatic rule changes who controls a Safe: add a rule with action = "ask" (R34)',
+            )
         if rule is None and named:
             raise Refusal(
                 "no_rule",
@@ -191,6 +196,8 @@ class Policy(Table):
         batch = wanted.intent.sign
         if rule.action != AUTO or batch is None:
             return True
+        if wanted.changes_owners:
+            return False
         if self.version == 1:
             # Written before there were payloads, it never meant them.
             return rule.bare_digests or not batch.payloads

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -18,7 +19,8 @@ from tests.signers.test_signing import settle
 from tests.signers.world import ASK_POLICY, World
 from tests.wire.builders import intent
 from tests.wire.payments import BOOK, PAYEE, PAYEE_TEXT, USDC, call, tokens, transaction
-from tests.wire.test_solana_messages import FOUR, TOKENS, TWO
+from tests.wire.test_effects import OTHER, SAFE, SAFE_TEXT, TO, execute
+from tests.wire.test_solana_messages import FOUR, TO_A_PERSON, TOKENS, TWO
 from wire.approval import APPROVE, Approval
 from wire.batch import Batch, BatchItem
 from wire.book import Book, Payee, Token
@@ -86,6 +88,28 @@ def test_r35_a_payee_on_solana_is_paid_into_the_account_that_it_has_for_a_token(
     for message, verdict_of_it in ((theirs, "auto"), (TOKENS, "no_rule")):
         batch = Batch("ed25519", "none", (BatchItem(message),))
         assert verdict(batch, limits, book=book).startswith(verdict_of_it)
+
+
+def test_r35_rent_goes_only_to_the_recipients_of_a_rule() -> None:
+    book = Book((Payee("payroll", "Solana", TWO),), (Token("Solana", FOUR, "USDC", 6),))
+    limits = {"to": ["payroll"], "most": {"USDC": "12500", "SOL": "0.01"}}
+    # The tokens still go to payroll, but the new account is a stranger's.
+    stranger = TO_A_PERSON.replace(b"\2" * 32, b"\6" * 32)
+    for message, expected in ((TO_A_PERSON, "auto"), (stranger, "no_rule")):
+        batch = Batch("ed25519", "none", (BatchItem(message),))
+        assert verdict(batch, limits, book=book).startswith(expected)
+
+
+def test_r35_every_paying_safe_must_be_in_the_address_book() -> None:
+    book = replace(BOOK, payees=(*BOOK.payees, Payee("our Safe", "chain 1", SAFE_TEXT)))
+    taken = execute(int.from_bytes(USDC), call("transferFrom(address,address,uint256)", TO, TO, 5))
+    for content in (execute(TO, value=1), taken):
+        direct = signing(transaction(SAFE, content))
+        assert verdict(direct, TO_PAYROLL, book=book) == "auto"
+        assert f"through Safe {SAFE_TEXT}, which is not in" in verdict(direct, TO_PAYROLL)
+        outer = transaction(OTHER.to_bytes(20), execute(int.from_bytes(SAFE), content))
+        for nested in (outer, transaction(SAFE, execute(OTHER, content))):
+            assert "not in the vault's address book" in verdict(signing(nested), TO_PAYROLL, book=book)
 
 
 @pytest.mark.parametrize(

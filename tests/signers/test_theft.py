@@ -24,7 +24,8 @@ from tests.wire.coins import Coin, payment
 from tests.wire.payments import BOOK, PAYEE, USDC_TEXT, call, transaction
 from tests.wire.typed import OWNER_TEXT, data, permit, safe, safe_message
 from wire.batch import Batch, BatchItem, Payload
-from wire.payloads import completed
+from wire.book import Payee
+from wire.payloads import completed, derived
 
 PATH = (44, 60, 0, 0, 0)
 THIEF = "0x" + "66" * 20
@@ -137,6 +138,33 @@ def test_bitcoins_go_to_whom_people_see_and_have_no_false_amount(keyed: World) -
         parse_intent(replace(request.intent, sign=lying).encode().decode())
 
 
+def test_no_node_signs_a_psbt_that_mixes_test_and_main_paths(keyed: World) -> None:
+    root = keyed.ask.sign(typed(SHOWN)).intent.expected[0].extended()
+    psbt = payment(root, [Coin(10**8), Coin(600, path="m/84/1/0/0/0")], [Coin(10**8, path="m/84/1/0/1/0")])
+    batch = derived(Batch("ecdsa", "", (), (Payload("psbt", psbt.serialize()),)), root)
+    assert refusal(keyed, batch)[0] == "mixed_networks"
+
+
+NEW_OWNER = call("addOwnerWithThreshold(address,uint256)", int(THIEF, 16), 1)
+
+
+def test_a_holder_is_warned_of_a_new_owner_of_a_safe(keyed: World) -> None:
+    request = ask(keyed, typed(safe(OWNER_TEXT, NEW_OWNER)))
+    assert {verdict for verdict, *_ in verdicts(keyed, request)} == {ASK}
+    store = keyed.store(keyed.names[0])
+    shown = " ".join(in_words(store, store.requests.get(request.digest)).split())
+    assert f"add owner {THIEF} and set the threshold to 1" in shown
+    assert "THIS CHANGES WHO CONTROLS A SAFE" in shown
+
+
+@pytest.mark.parametrize("version", [1, 2])
+def test_no_automatic_rule_changes_the_owners_of_a_safe(version: int) -> None:
+    rule = {"types": ["Sign"], "vaults": ["*"], "action": "auto", "bare_digests": True}
+    rules = parse_policy({"version": version, "rule": [rule]}, "https://quorate.example")
+    with pytest.raises(Refusal, match="no automatic rule changes who controls a Safe"):
+        rules.rule_for(Wanted(intent("Sign", sign=typed(safe(OWNER_TEXT, NEW_OWNER)))))
+
+
 STRANGERS = {
     "a permit to a stranger": (
         permit(spender=THIEF, value=2**256 - 1),
@@ -171,6 +199,7 @@ def test_a_rule_that_asks_nobody_lets_no_stranger_take_anything(
     assert refusal(keyed, typed(document))[0] == "no_rule"
 
 
+WITH_SAFE = replace(BOOK, payees=(*BOOK.payees, Payee("our Safe", "chain 1", OWNER_TEXT)))
 TO_PAYROLL = """
 version = 2
 [[rule]]
@@ -185,7 +214,7 @@ action = "auto"
 @pytest.mark.slow
 def test_a_rule_pays_payroll_and_nobody_else(world: World) -> None:
     """Whom the vault's book calls so."""
-    world.ask.policy = vault_policy(book=BOOK)
+    world.ask.policy = vault_policy(book=WITH_SAFE)
     world.run(world.open_request(policy=world.ask.policy))
     for name in world.names:
         (world.state(name) / "policy.toml").write_text(TO_PAYROLL)

@@ -11,6 +11,7 @@ from tests.tss.asking import intent, policy, refused
 from tests.tss.nodes import Site
 from tests.tss.test_signing import signing
 from tests.wire import builders as wire
+from tests.wire.mistakes import OVERSTATED, UNDERSTATED
 from tests.wire.payments import BOOK, tokens
 from tests.wire.typed import data, permit
 from tss.builders import software
@@ -122,6 +123,32 @@ def test_r35_old_nodes_are_told_by_name_before_a_policy_has_what_they_refuse(key
     assert "`spending`" in refused(keyed, **signing()).message
     report(keyed, "0.2.0", "0.1.0", "0.2.0")
     assert intent(keyed.request(**signing())).min_software == "0.2.0"
+
+
+TIER = [{"above": {"ETH": "10", "SOL": "10"}, "approvals": 3}]
+
+
+def test_r35_nodes_that_count_too_few_approvals_are_left_out(keyed: Site) -> None:
+    hidden_fee = signing(batch=UNDERSTATED["priority fee"])
+    report(keyed, "0.3.0", "0.2.0", "0.3.0")
+    policy(keyed, spending=[{**TIER[0], "approvals": 2}])
+    assert intent(keyed.request(**hidden_fee)).min_software == "0.2.0"
+    policy(keyed, spending=TIER)
+    assert refused(keyed, **hidden_fee).message == (
+        "software_too_old: it needs 0.3.0 or newer on the holders' nodes: Holder B (0.2.0)"
+        "; older nodes decode this transaction wrongly, and would demand too few approvals"
+    )
+    report(keyed, "0.3.0", "0.3.0", "0.3.0")
+    request = keyed.request(**hidden_fee)
+    assert (intent(request).min_software, request.approvals_needed) == ("0.3.0", 3)
+
+
+def test_r35_nodes_that_count_too_many_approvals_still_take_part(keyed: Site) -> None:
+    policy(keyed, spending=TIER)
+    for oldest, approvals in (("0.2.0", 3), ("0.3.0", 2)):
+        report(keyed, "0.3.0", oldest, "0.3.0")
+        request = keyed.request(**signing(batch=OVERSTATED["Safe 1.5.0"]))
+        assert (intent(request).min_software, request.approvals_needed) == (oldest, approvals)
 
 
 def test_every_protocol_has_its_version() -> None:

@@ -149,7 +149,11 @@ def test_what_they_say_is_read_and_not_just_unknown() -> None:
 
 
 def test_functions_are_known_by_the_hash_of_their_names() -> None:
-    for selector, name in {**reader.FUNCTIONS, reader.MULTI_SEND: "multiSend(bytes)"}.items():
+    for selector, name in {
+        **reader.FUNCTIONS,
+        **reader.SEARCHED,
+        reader.MULTI_SEND: "multiSend(bytes)",
+    }.items():
         assert hash_message("keccak256", name.encode())[:4].hex() == selector
     assert EXECUTE in reader.FUNCTIONS.values()
 

@@ -16,8 +16,9 @@ from mpc.signing import Signature, Tweak
 from mpc.xpub import ExtendedPublicKey
 from tests.verifier.story import Document, Vault, imported, node_id
 from tests.wire import test_bitcoin
-from tests.wire.builders import EXPECTED, VAULT
+from tests.wire.builders import EXPECTED, VAULT, intent, policy
 from tests.wire.coins import Coin, payment
+from tests.wire.mistakes import TIERS, UNDERSTATED
 from tests.wire.payments import PAYEE, PAYEE_TEXT, transaction
 from tests.wire.test_bitcoin import BTC
 from tests.wire.test_effects import VECTORS
@@ -182,6 +183,15 @@ def test_what_is_signed_is_said_before_it_is() -> None:
     words = dict(report.passed)
     assert words["message 1 of 2"] == words["message 2 of 2"]
     assert words["message 1 of 2"].startswith(f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum.")
+
+
+@pytest.mark.parametrize(("needed", "warned"), [(2, True), (3, False)])
+def test_an_old_receipt_warns_if_its_tier_was_counted_too_low(needed: int, warned: bool) -> None:
+    asked, report = intent("Sign", sign=UNDERSTATED["amino"]).to_json(), Report()
+    checked = quorate_verify.Checked({}, asked, policy(**TIERS).to_json(), {}, {}, needed)
+    quorate_verify.check_signed(checked, report)
+    assert dict(report.passed)["message 1 of 1"].startswith("Pay 900,000 ATOM")
+    assert [note.startswith("OLD DECODING") for note in report.notes] == [True] * warned
 
 
 def test_without_its_second_file_it_says_what_it_does_not_read(monkeypatch: pytest.MonkeyPatch) -> None:

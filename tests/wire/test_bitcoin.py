@@ -330,10 +330,10 @@ def test_what_cannot_be_paid_once_more() -> None:
 @pytest.mark.parametrize(
     "output",
     [
-        CHANGE._replace(kind="p2tr"),
+        CHANGE._replace(kind="p2tr", path="m/84/0/0/1/9"),
         CHANGE._replace(path="m/84/0/1/1/9"),
         CHANGE._replace(place="2/9"),
-        CHANGE._replace(place="1/1000000"),
+        CHANGE._replace(place="1/1000"),
         CHANGE._replace(path="m/84/0/0/1/9/0"),
     ],
     ids=["another kind", "another account", "another branch", "out of sight", "below"],
@@ -342,6 +342,30 @@ def test_what_lies_where_nobody_looks_is_a_payment(output: Coin) -> None:
     first, second, fee = said(paid(change=output))
     assert (first, fee) == (PAID, FEE)
     assert second.startswith("Pay 0.69995 BTC to bc1")
+
+
+@pytest.mark.parametrize("kind", PATHS)
+def test_change_may_go_to_any_usual_account(kind: str) -> None:
+    """Bitcoin Core gives change the address type of the recipient."""
+    assert said(paid(change=CHANGE._replace(kind=kind, place="1/999"))) == [PAID, FEE]
+
+
+def test_another_account_gets_back_only_what_its_inputs_brought() -> None:
+    def payments(*amounts: int) -> list[int]:
+        coins = [Coin(BTC), Coin(600, path="m/84/0/7/0/0"), Coin(400, path="m/84/0/7/1/5")]
+        psbt = payment(ROOT, coins, [Coin(each, path="m/84/0/7/1/6") for each in amounts])
+        return [each.amount for each in read(psbt).effects if each.to != NETWORK]
+
+    assert payments(1000) == payments(700, 300) == []
+    assert payments(1001) == [1001]
+    assert payments(700, 301) == [301]
+    assert payments(BTC) == [BTC]
+
+
+def test_a_cancelled_payment_returns_to_a_usual_account() -> None:
+    coins = [Coin(1000, path="m/84/0/7/0/0"), Coin(BTC)]
+    psbt = payment(ROOT, coins, [(BTC - 5000, PAYEE), Coin(1000, path="m/84/0/7/1/0")])
+    assert [key.path for key in again(psbt, call_off=True).change] == [(84, 0, 0, 0, 3)]
 
 
 def test_an_output_is_not_change_because_it_says_so() -> None:

@@ -83,8 +83,9 @@ def test_transfers_are_payments() -> None:
 
 def test_whoever_gets_tokens_is_a_person_where_the_message_tells_or_the_book() -> None:
     assert said(TO_A_PERSON) == [
+        f"Pay at most 0.00203928 SOL to {TWO} on Solana, as rent for its token account.",
         f"Pay 12,500 of token {FOUR} to {TWO} on Solana.",
-        "Fee at most 0.00204428 SOL.",
+        "Fee at most 0.000005 SOL.",
     ]
     # By another program than Solana's, which could give the account to anybody.
     foreign = said(TO_A_PERSON.replace(b"\5\3\6\1\1", b"\5\3\3\1\1"))

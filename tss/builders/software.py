@@ -4,7 +4,7 @@ A node refuses an intent, policy, card or manifest that holds something newer th
 `min_software`. So whatever is put into one stands in SINCE, and `Asked` says whether it may.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -22,13 +22,16 @@ from vaults.errors import ServiceError, wrong_state
 from vaults.models import Node
 from wire.batch import Batch
 from wire.credential import RS256
-from wire.electorate import Vote, voters
+from wire.electorate import DECODING_SINCE, Vote, tier_approvals, voters
 from wire.manifest import Manifest
+from wire.payloads import Reading
 from wire.policy import VaultPolicy
 from wire.session import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
 from wire.software import version_of
 
 _RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
+# A transaction for which the spending tiers require other approvals than older nodes count.
+_DECODING = "policy.spending.decoding"
 
 # The first version whose nodes know it: a protocol, or a member as in `policy.limits`. "": leave it out.
 SINCE = {
@@ -46,6 +49,7 @@ SINCE = {
     _PAYLOADS: "0.2.0",
     "policy.book": "0.2.0",
     "policy.spending": "0.2.0",
+    _DECODING: DECODING_SINCE,
 }
 
 # What holders can do about it beside an upgrade.
@@ -53,6 +57,7 @@ _WHY = {
     _RS256: "; or take the passkey of the kind RS256 off its holder's card",
     "policy.book": "; or leave `book` out of the vault's policy",
     "policy.spending": "; or leave `spending` out of the vault's policy",
+    _DECODING: "; older nodes decode this transaction wrongly, and would demand too few approvals",
 }
 _IN_POLICIES = {"policy.book": "book", "policy.spending": "spending"}
 
@@ -68,6 +73,21 @@ def newer_in(
     for policy in filter(None, policies):
         found += [member for member, name in _IN_POLICIES.items() if getattr(policy, name)]
     return max(found, key=lambda member: version_of(SINCE[member]), default="")
+
+
+def decoding_for(
+    policy: VaultPolicy, signed: Sequence[Reading], threshold: int, nodes: Iterable[Node]
+) -> str:
+    """Return the member of SINCE that keeps older decoders out of a Sign request, or "".
+
+    Nodes that would demand too few approvals are always kept out. Nodes that would demand too many take part
+    as long as a holder runs one, and the request then collects their number (wire.electorate).
+    """
+    current, legacy = tier_approvals(policy, signed)
+    # A tier that asks for no more than every request needs changes nothing.
+    current, legacy = (max(each, threshold, policy.required_approvals) for each in (current, legacy))
+    upgraded = all(version_of(each.software) >= version_of(DECODING_SINCE) for each in nodes)
+    return _DECODING if current > legacy or (current < legacy and upgraded) else ""
 
 
 def can_read(node: Node, card: Mapping[str, Any]) -> bool:

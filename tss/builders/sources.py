@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 from runtime.prepared import Prepared, Question
 from tss.builders.draft import HeldSet, Source
+from tss.builders.software import SINCE, decoding_for
 from tss.builders.wish import Wish
 from tss.documents import certificate_in, manifest_of
 from tss.models import ShareSet
@@ -81,6 +82,14 @@ def chosen(held: HeldSet, wish: Wish, signed: Sequence[Reading] = ()) -> Source:
     return Source(held, awake) if len(_counting(awake, wish)) >= _needed(held, wish, signed) else source
 
 
+def needed_decoding(held: HeldSet, wish: Wish, signed: Sequence[Reading]) -> str:
+    """Return the member of SINCE that the decoding of a Sign request needs on this group's nodes, or ""."""
+    if not signed or not wish.vault_policy.spending:
+        return ""
+    nodes = (holder.node for holder in members(held.group))
+    return decoding_for(wish.vault_policy, signed, held.manifest.threshold, nodes)
+
+
 def own(node: Node, actor: Actor) -> bool:
     """Whether the node belongs to the member who asks (R14)."""
     return actor.member is not None and node.owner_id == actor.member.pk
@@ -109,7 +118,8 @@ def _named(held: HeldSet, wish: Wish, node_ids: Sequence[str]) -> list[Holder]:
 
 def _needed(held: HeldSet, wish: Wish, signed: Sequence[Reading]) -> int:
     roster = held.manifest
-    return of_source(wish.type, roster.threshold, roster.participants, wish.vault_policy, signed)
+    software = SINCE[needed_decoding(held, wish, signed)]
+    return of_source(wish.type, roster.threshold, roster.participants, wish.vault_policy, signed, software)
 
 
 def _counting(holders: Sequence[Holder], wish: Wish) -> list[Holder]:

@@ -12,7 +12,7 @@ from runtime.together import insertion, new
 from tss import freezes, memory, waking
 from tss.builders import BUILDERS, Draft, Wish, safety, signing
 from tss.builders.software import SINCE, Asked, newer_in
-from tss.builders.sources import own
+from tss.builders.sources import needed_decoding, own
 from tss.documents import policy_of
 from tss.models import (
     COMPATIBLE_TYPES,
@@ -205,10 +205,14 @@ def _build(wish: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         export=wish.recipient,
         importer=wish.brought.importer if wish.brought else None,
     )
+    decoding = needed_decoding(source.held, wish, intent.readings) if source else ""
+    if decoding:
+        # The number of approvals depends on it.
+        intent = replace(intent, min_software=SINCE[decoding])
     asked = _asked(intent, wish, draft)
     rosters = (draft.manifest, source.held.manifest if source else None)
     rules = (wish.vault_policy, policy_of(draft.new_policy) if draft.new_policy else None)
-    protocol, min_software = asked.newest(protocols, newer_in(draft.batch, rosters, rules))
+    protocol, min_software = asked.newest(protocols, decoding or newer_in(draft.batch, rosters, rules))
     intent = replace(intent, protocol=protocol, min_software=min_software)
     try:
         encoded = intent.encode()

@@ -4,7 +4,7 @@ The PSBT says where their keys come from, and programs write that with the finge
 none. So a script counts as the root's only if it is made here once more, from the root and the path.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from mpc.xpub import HARDENED, ExtendedPublicKey
@@ -13,9 +13,8 @@ from wire.bitcoin.psbt import Path
 
 # Each step costs a multiplication on the curve. Wallets have five.
 _MAX_STEPS = 8
-# Change lies beside the inputs, where every wallet looks for it: among the keys that others pay to (0) or
-# below a step of its own (1), and no further than people ever get.
-_BRANCHES, _MAX_CHANGE = (0, 1), 1_000_000
+# The coin types of BIP 44.
+_MAIN, _TEST = 0, 1
 
 
 @dataclass(frozen=True)
@@ -50,6 +49,21 @@ class Key:
     path: Path
     public: bytes
 
+    @property
+    def is_test(self) -> bool:
+        """Return whether the path is one of Bitcoin's test networks."""
+        return self.path[:2] == (self.kind.purpose, _TEST)
+
+    @property
+    def is_usual(self) -> bool:
+        """Return whether the key is in an account of the vault's descriptors (wire.address_list)."""
+        return self.path[:-2] in ((self.kind.purpose, _MAIN, 0), (self.kind.purpose, _TEST, 0))
+
+    @property
+    def account(self) -> tuple[Kind, Path, int]:
+        """Return a value that is equal for all keys of one account."""
+        return self.kind, self.path[:-2], len(self.path)
+
 
 @dataclass(frozen=True)
 class Owner:
@@ -58,19 +72,13 @@ class Owner:
     root: ExtendedPublicKey
     _derived: dict[Path, ExtendedPublicKey] = field(default_factory=dict, compare=False, repr=False)
 
-    def key(
-        self,
-        output: bytes,
-        said: Collection[Path],
-        wanted: Callable[[Kind, Path], bool] = lambda kind, path: True,
-    ) -> Key | None:
-        """That which spends the script, None for others' scripts. said: where the PSBT says that it is;
-        wanted: whether to look there."""
+    def key(self, output: bytes, said: Collection[Path]) -> Key | None:
+        """That which spends the script, None for others' scripts. said: where the PSBT says that it is."""
         kind = kind_of(output)
         # Scripts of one key have one path.
         if kind is None or len(said) != 1:
             return None
-        for path in (each for each in _paths(kind, *said) if wanted(kind, each)):
+        for path in _paths(kind, *said):
             public = self._derive(path).key
             if kind.script(public) == output:
                 return Key(kind, path, public)
@@ -85,22 +93,9 @@ class Owner:
         return self._derived[path]
 
 
-def beside(keys: Iterable[Key]) -> Callable[[Kind, Path], bool]:
-    """Whether a key of this kind at this path is in the account of one of them, where change goes."""
-    accounts = {(key.kind, key.path[:-2], len(key.path)) for key in keys}
-
-    def is_beside(kind: Kind, path: Path) -> bool:
-        near = all(step in _BRANCHES for step in path[-2:-1]) and all(
-            step < _MAX_CHANGE for step in path[-1:]
-        )
-        return near and (kind, path[:-2], len(path)) in accounts
-
-    return is_beside
-
-
 def _paths(kind: Kind, path: Path) -> Iterator[Path]:
     """As it is said; and where it may begin at an account's key, in the first account of each network."""
     if len(path) <= _MAX_STEPS and all(step < HARDENED for step in path):
         yield path
         if len(path) == 2:
-            yield from ((kind.purpose, coin, 0, *path) for coin in (0, 1))
+            yield from ((kind.purpose, coin, 0, *path) for coin in (_MAIN, _TEST))

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from wire.bitcoin.change import is_watched
 from wire.bitcoin.psbt import Psbt, as_output
 from wire.bitcoin.spend import Spend
 from wire.bitcoin.transaction import Output
@@ -23,12 +24,12 @@ def replacement(stuck: Spend, rise: int, *, call_off: bool) -> Psbt:
     outputs = list(zip(stuck.psbt.transaction.outputs, stuck.psbt.outputs, strict=True))
     change = [at for at, key in enumerate(stuck.change) if key]
     if call_off:
-        # To where change went, or where the first coin was.
-        script, fields = (
-            (outputs[change[0]][0].script, outputs[change[0]][1])
-            if change
-            else (stuck.spent[0].script, as_output(stuck.psbt.inputs[0]))
-        )
+        # To where change went, or where a coin was. Only a usual account takes any amount as change.
+        places = [(stuck.change[at], outputs[at][0].script, outputs[at][1]) for at in change]
+        inputs = zip(stuck.keys, stuck.spent, stuck.psbt.inputs, strict=True)
+        places += [(key, spent.script, as_output(fields)) for key, spent, fields in inputs]
+        usual = (each for each in places if each[0] and each[0].is_usual and is_watched(each[0]))
+        _, script, fields = next(usual, places[0])
         outputs, change = [(Output(stuck.total - stuck.fee, script), fields)], [0]
     if not change:
         raise Irreplaceable("nothing of it comes back to the vault, from which a higher fee could be taken")

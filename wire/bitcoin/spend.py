@@ -11,8 +11,9 @@ from mpc.xpub import ExtendedPublicKey, path_text
 from wire import addresses
 from wire.batch import BIP340, ECDSA, BatchItem
 from wire.bitcoin import psbt, script
+from wire.bitcoin.change import find_change, legacy_change
 from wire.bitcoin.finish import finish, lacking
-from wire.bitcoin.owner import P2PKH, P2TR, Key, Owner, beside
+from wire.bitcoin.owner import P2PKH, P2TR, Key, Owner
 from wire.bitcoin.psbt import Fields, Psbt
 from wire.bitcoin.sighash import ALL, DEFAULT, Sighashes
 from wire.bitcoin.sizes import Reader
@@ -32,12 +33,12 @@ _MAX_SHOWN = 80
 @dataclass(frozen=True)
 class Spend:
     """spent: the outputs that the inputs spend; keys: the root's that spend them, None for others' inputs;
-    change: of each output that goes back to an account of these keys, its key; scheme: of the signatures."""
+    output_keys: the root's keys of the outputs, None for others' outputs; scheme: of the signatures."""
 
     psbt: Psbt
     spent: tuple[Output, ...]
     keys: tuple[Key | None, ...]
-    change: tuple[Key | None, ...]
+    output_keys: tuple[Key | None, ...]
     scheme: str
 
     @classmethod
@@ -51,12 +52,11 @@ class Spend:
         if not _sum(transaction.outputs) <= _sum(spent) <= _MAX_MONEY:
             raise Unreadable("a PSBT that pays more than its inputs have")
         keys = keys_of(owner, spent, read)
-        is_beside = beside(filter(None, keys))
-        change = tuple(
-            owner.key(output.script, psbt.paths(fields, psbt.OUTPUT_KEYS), is_beside)
+        output_keys = tuple(
+            owner.key(output.script, psbt.paths(fields, psbt.OUTPUT_KEYS))
             for output, fields in zip(transaction.outputs, read.outputs, strict=True)
         )
-        found = cls(read, spent, keys, change, scheme)
+        found = cls(read, spent, keys, output_keys, scheme)
         if not 0 < len(found.mine) <= MAX_ITEMS:
             raise Unreadable(
                 f"a PSBT with {len(found.mine)} inputs that this key signs with {scheme}: it needs 1 to"
@@ -65,6 +65,21 @@ class Spend:
         if any(psbt.sighash(read.inputs[at]) not in (DEFAULT, ALL) for at in found.mine):
             raise Unreadable("a PSBT that wants signatures with which others can change it")
         return found
+
+    @cached_property
+    def change(self) -> tuple[Key | None, ...]:
+        """Return the key of each output that is change, and None for each payment."""
+        inputs = zip(self.keys, (each.amount for each in self.spent), strict=True)
+        outputs = zip(self.output_keys, (each.amount for each in self.psbt.transaction.outputs), strict=True)
+        return find_change(inputs, outputs)
+
+    @property
+    def mixes_networks(self) -> bool:
+        """Return whether the vault's keys in the PSBT are at both test and main paths.
+
+        Only the path tells real coins from test coins, so such a PSBT could turn the former into the latter.
+        """
+        return len({key.is_test for key in (*self.keys, *self.output_keys) if key}) > 1
 
     @cached_property
     def mine(self) -> dict[int, Key]:
@@ -97,13 +112,18 @@ class Spend:
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
         """The fee last."""
-        return tuple(self._effects())
+        mixed = [Unknown("it mixes test and main paths, so real coins may pass for test coins")]
+        return *(mixed if self.mixes_networks else ()), *self._effects(self.change)
 
-    def _effects(self) -> Iterator[Effect]:
+    @property
+    def legacy_effects(self) -> tuple[Effect, ...]:
+        return tuple(self._effects(legacy_change(self.keys, self.output_keys)))
+
+    def _effects(self, changes: Sequence[Key | None]) -> Iterator[Effect]:
         outputs = self.psbt.transaction.outputs
         if others := [str(at) for at, key in enumerate(self.keys) if key is None]:
             yield Unknown(f"others pay a part of it, with input {', '.join(others)}")
-        for output, change in zip(outputs, self.change, strict=True):
+        for output, change in zip(outputs, changes, strict=True):
             if change is None:
                 yield self._effect(output)
         yield Pay(self._coin, self.fee, NETWORK)
@@ -147,7 +167,7 @@ class Spend:
     @cached_property
     def _coin(self) -> Asset:
         """By the second step of all keys' paths (BIP 44)."""
-        test = all(key.path[:2] == (key.kind.purpose, addresses.TEST.coin) for key in self.keys if key)
+        test = all(key.is_test for key in self.keys if key)
         return _TEST_COIN if test else _COIN
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:

@@ -39,6 +39,23 @@ def arguments(types: Sequence[str], data: bytes) -> list[Argument]:
     return found
 
 
+def lenient_arguments(types: Sequence[str], data: bytes) -> list[Argument]:
+    """Return the arguments as the most tolerant Solidity decoder (ABI coder v1) finds them: it masks unused
+    bits, follows any offset and ignores trailing bytes. Raises Unreadable for `bytes` outside the data."""
+    found: list[Argument] = []
+    head = data.ljust(_WORD * len(types), b"\0")
+    for position, type in enumerate(types):
+        number = _word(head, _WORD * position)
+        if type in _BITS:
+            found.append(number % 2 ** _BITS[type])
+            continue
+        end = number + _WORD + _word(data, number)
+        if end > len(data):
+            raise Unreadable("an argument that is cut off")
+        found.append(data[number + _WORD : end])
+    return found
+
+
 def _word(data: bytes, at: int) -> int:
     word = data[at : at + _WORD]
     if len(word) < _WORD:

@@ -8,9 +8,10 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
 from wire.effects.chains import spoken
-from wire.effects.contracts import Caller, safe_transaction
-from wire.effects.effect import FOR_EVER, UNLIMITED, Allow, Asset, Effect, Pay, Unknown, end
+from wire.effects.contracts import Caller, permit_deadline, safe_transaction
+from wire.effects.effect import UNLIMITED, Allow, Asset, Effect, Pay, Unknown, end
 from wire.effects.typed_data import Address, TypedData, Value
+from wire.scripts import visible_text
 
 # The same on nearly all chains (Uniswap/permit2); elsewhere its permits are unknown.
 _PERMIT2 = "0x000000000022D473030F116dDEE9F6B43aC78BA3"
@@ -24,6 +25,7 @@ class _Signed:
     chain: str
     contract: Address
     signer: str
+    legacy: bool
 
     def token(self) -> Asset:
         return Asset(self.chain, self.contract)
@@ -33,7 +35,7 @@ class _Signed:
         return "" if owner == self.signer else str(owner)
 
 
-def effects(data: TypedData, signer: str) -> Iterator[Effect]:
+def effects(data: TypedData, signer: str, *, legacy: bool = False) -> Iterator[Effect]:
     """At least one. signer: the address of the key that signs."""
     domain, name = data.domain, data.type.partition("(")[0]
     chain = f"chain {domain['chainId']}" if "chainId" in domain else "any chain"
@@ -41,21 +43,36 @@ def effects(data: TypedData, signer: str) -> Iterator[Effect]:
     known = _KNOWN.get(data.type, _transfer_from if _TRANSFER_FROM.fullmatch(data.type) else None)
     found: list[Effect] = []
     if known and contract and (known not in _OF_PERMIT2 or contract == _PERMIT2):
-        found += known(_Signed(chain, contract, signer), data.message)
+        found += known(_Signed(chain, contract, signer, legacy), data.message)
     # A permit for a list of tokens may have none in it.
     if not found:
         unknown = f"typed data ({name}) for {contract or 'any contract'} on {spoken(chain)}"
-        hidden = _is_digest(data.message)
-        yield Unknown(f"{unknown}{': 32 bytes, as a digest has' * hidden}", forbidden=hidden)
+        hidden = _hidden(name, data.message)
+        yield Unknown(f"{unknown}{hidden}", forbidden=bool(hidden))
+        # An ERC-4337 operation of a Safe. Its type differs between versions of the module.
+        safe, call = data.message.get("safe"), data.message.get("callData")
+        if name == "SafeOp" and isinstance(safe, Address) and isinstance(call, bytes):
+            yield from Caller(chain).dangers(safe, call)
         return
     if "chainId" not in domain:
         yield Unknown("it names no chain, so that it counts on every one")
     yield from found
 
 
-def _is_digest(message: Mapping[str, Value]) -> bool:
-    """As accounts that are contracts sign messages in their own name: it may be any permit or payment."""
-    return [len(each) if isinstance(each, bytes) else 0 for each in message.values()] == [32]
+def _hidden(name: str, message: Mapping[str, Value]) -> str:
+    """Return a warning if the message may stand for any permit or payment, else "".
+
+    Contract accounts sign digests in their own name. A Safe that owns another Safe signs that Safe's
+    transactions as 66 bytes, so only a text is harmless in a SafeMessage.
+    """
+    content = next(iter(message.values())) if len(message) == 1 else None
+    if not isinstance(content, bytes):
+        return ""
+    if len(content) == 32:
+        return ": 32 bytes, as a digest has"
+    if name == "SafeMessage" and visible_text(content) is None:
+        return f": {len(content)} bytes that may stand for any transaction"
+    return ""
 
 
 _Known = Callable[[_Signed, Mapping[str, Value]], Iterator[Effect]]
@@ -78,7 +95,7 @@ def _typed(*types: str) -> Callable[[_Known], _Known]:
 @_typed("Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)")
 def _permit(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
     """ERC-2612."""
-    owner, deadline = signed.of(message["owner"]), end(message["deadline"])
+    owner, deadline = signed.of(message["owner"]), permit_deadline(message["deadline"])
     yield Allow(signed.token(), message["value"], message["spender"], owner=owner, deadline=deadline)
 
 
@@ -86,7 +103,7 @@ def _permit(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
 def _all_or_nothing(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
     """DAI's, from before ERC-2612; 0 for no expiry."""
     amount, owner = UNLIMITED if message["allowed"] else 0, signed.of(message["holder"])
-    deadline = end(message["expiry"] or FOR_EVER)
+    deadline = permit_deadline(message["expiry"])
     yield Allow(signed.token(), amount, message["spender"], owner=owner, deadline=deadline)
 
 
@@ -120,7 +137,9 @@ _TRANSFER_FROM = re.compile(
 def _allowances(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
     for each in _several(message["details"]):
         amount = UNLIMITED if each["amount"] == _PERMIT2_UNLIMITED else each["amount"]
-        until, deadline = end(each["expiration"]), end(message["sigDeadline"])
+        # Expiration 0 means the block in which the permit is submitted (Allowance.updateAll), and the
+        # spender may choose any block up to the signature's deadline.
+        until, deadline = end(each["expiration"] or message["sigDeadline"]), end(message["sigDeadline"])
         token = Asset(signed.chain, each["token"])
         yield Allow(token, amount, message["spender"], until=until, deadline=deadline)
 
@@ -154,7 +173,7 @@ _OF_PERMIT2 = (_allowances, _transfer_from)
 def _safe(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
     """One of the signatures that the Safe wants for it."""
     yield from safe_transaction(
-        Caller(signed.chain),
+        Caller(signed.chain, legacy=signed.legacy),
         signed.contract,
         _number(message["to"]),
         message["value"],

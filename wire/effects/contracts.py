@@ -1,12 +1,24 @@
 """What calls of Ethereum's contracts do: tokens (ERC-20), collections (ERC-721, ERC-1155) and Safes."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
+from functools import partial
 
 from mpc.message_hash import hash_message
 from wire.addresses import evm_address
 from wire.effects import abi, chains
-from wire.effects.effect import Allow, Asset, Call, Effect, Pay, Unknown, Unreadable, end
+from wire.effects.effect import (
+    FOR_EVER,
+    Action,
+    Allow,
+    Asset,
+    Call,
+    OwnerChange,
+    Pay,
+    Unknown,
+    Unreadable,
+    end,
+)
 
 # MultiSend and MultiSendCallOnly: 1.3.0, each at two addresses, and 1.4.1 (safe-global/safe-deployments).
 _MULTI_SEND = {
@@ -16,6 +28,11 @@ _MULTI_SEND = {
     "0x40A2aCCbd92BCA938b02010E17A5b8929b49130D",
     "0xA1dabEF33b3B82c7814B6D82A79e50F4AC44102B",
     "0x9641d764fc13c8B624c04430C7356C1C7C8102e2",
+}
+# The same two contracts of 1.5.0, in which the zero address stands for the Safe itself.
+_MULTI_SEND_150 = {
+    "0x218543288004CD07832472D464648173c77D7eB7",
+    "0xA83c336B20401Af773B6219BA5027174338D1836",
 }
 # Accounts that own accounts: more than people build, and far from Python's limit.
 _MAX_DEPTH = 4
@@ -37,74 +54,108 @@ def coin(chain: str) -> Asset:
 
 @dataclass(frozen=True)
 class Caller:
-    """Who calls contracts. account: "" for the key that signs; depth: of accounts that it acts through."""
+    """Who calls contracts. account: "" for the key that signs; depth: of accounts that it acts through;
+    native: the chain's coin, where that is not like Ethereum's; legacy: see wire.effects."""
 
     chain: str
     account: str = ""
     depth: int = 0
+    native: Asset | None = None
+    legacy: bool = False
 
-    def call(self, to: bytes | int, value: int, data: bytes) -> Iterator[Effect]:
+    def call(self, to: bytes | int, value: int, data: bytes) -> Iterator[Action]:
         """All that one call does."""
-        contract = address(to)
+        contract, selector = address(to), data[:_SELECTOR]
         if value or not data:
-            yield Pay(coin(self.chain), value, contract, self.account)
+            yield Pay(self.native or coin(self.chain), value, contract, self.account)
         if not data:
             return
-        types, effects = _FUNCTIONS.get(data[:_SELECTOR], ((), None))
+        types, effects = _FUNCTIONS.get(selector, ((), None))
         try:
             found = abi.arguments(types, data[_SELECTOR:]) if effects else None
         except Unreadable:
             found = None
         if effects is None or found is None:
-            yield Call(self.chain, contract, data[:_SELECTOR].hex(), self.account)
+            yield Call(self.chain, contract, selector.hex(), self.account)
+            yield from self.dangers(contract, data)
         else:
             yield from effects(self, contract, *found)
 
+    def dangers(self, contract: str, data: bytes) -> Iterator[Action]:
+        """Yield how a call that is not fully decoded could give a Safe away or change its owners.
 
-_Effects = Callable[..., Iterator[Effect]]
-_FUNCTIONS: dict[bytes, tuple[tuple[str, ...], _Effects]] = {}
+        Contracts accept arguments in many non-canonical forms, and none of them may hide such a change.
+        """
+        if data[:_SELECTOR] not in _GUARDED:
+            return
+        types, effects = _GUARDED[data[:_SELECTOR]]
+        try:
+            found = abi.lenient_arguments(types, data[_SELECTOR:])
+        except Unreadable:
+            yield Unknown(f"a malformed transaction may take Safe {contract} and all that it has", True)
+            return
+        for each in effects(self, contract, *found):
+            if isinstance(each, OwnerChange) or (isinstance(each, Unknown) and each.forbidden):
+                yield each
 
 
-def _function(signature: str) -> Callable[[_Effects], _Effects]:
+_Effects = Callable[..., Iterator[Action]]
+_Table = dict[bytes, tuple[tuple[str, ...], _Effects]]
+# Functions that are decoded from their canonical form, and functions that `Caller.dangers` searches.
+_FUNCTIONS: _Table = {}
+_GUARDED: _Table = {}
+
+
+def _function(signature: str, tables: Iterable[_Table] = (_FUNCTIONS,)) -> Callable[[_Effects], _Effects]:
     """Of a contract, as Solidity names it; what is decorated gets caller, contract and the arguments."""
     types = tuple(signature.partition("(")[2].rstrip(")").split(","))
 
     def known(effects: _Effects) -> _Effects:
-        _FUNCTIONS[hash_message("keccak256", signature.encode())[:_SELECTOR]] = types, effects
+        for table in tables:
+            table[hash_message("keccak256", signature.encode())[:_SELECTOR]] = types, effects
         return effects
 
     return known
+
+
+_guarded = partial(_function, tables=(_FUNCTIONS, _GUARDED))
+_only_guarded = partial(_function, tables=(_GUARDED,))
+
+
+def permit_deadline(seconds: int) -> int | None:
+    """Return the deadline of an ERC-2612 or DAI permit. Some tokens take 0 to mean that there is none."""
+    return end(seconds or FOR_EVER)
 
 
 # ERC-20, and ERC-721 where it has the same functions
 
 
 @_function("transfer(address,uint256)")
-def _transfer(caller: Caller, token: str, to: int, amount: int) -> Iterator[Effect]:
+def _transfer(caller: Caller, token: str, to: int, amount: int) -> Iterator[Action]:
     yield Pay(Asset(caller.chain, token), amount, address(to), caller.account)
 
 
 @_function("transferFrom(address,address,uint256)")
-def _transfer_from(caller: Caller, token: str, owner: int, to: int, amount: int) -> Iterator[Effect]:
+def _transfer_from(caller: Caller, token: str, owner: int, to: int, amount: int) -> Iterator[Action]:
     yield Pay(Asset(caller.chain, token, unsure=True), amount, address(to), address(owner))
 
 
 @_function("approve(address,uint256)")
-def _approve(caller: Caller, token: str, spender: int, amount: int) -> Iterator[Effect]:
+def _approve(caller: Caller, token: str, spender: int, amount: int) -> Iterator[Action]:
     yield Allow(Asset(caller.chain, token, unsure=True), amount, address(spender), owner=caller.account)
 
 
 @_function("permit(address,address,uint256,uint256,uint8,bytes32,bytes32)")
 def _permit(
     caller: Caller, token: str, owner: int, spender: int, amount: int, deadline: int, *_signature: int
-) -> Iterator[Effect]:
+) -> Iterator[Action]:
     """ERC-2612: hands in what the owner signed."""
     asset = Asset(caller.chain, token)
-    yield Allow(asset, amount, address(spender), owner=address(owner), deadline=end(deadline))
+    yield Allow(asset, amount, address(spender), owner=address(owner), deadline=permit_deadline(deadline))
 
 
 @_function("increaseAllowance(address,uint256)")
-def _increase(caller: Caller, token: str, spender: int, amount: int) -> Iterator[Effect]:
+def _increase(caller: Caller, token: str, spender: int, amount: int) -> Iterator[Action]:
     yield Allow(Asset(caller.chain, token), amount, address(spender), more=True, owner=caller.account)
 
 
@@ -114,7 +165,7 @@ def _increase(caller: Caller, token: str, spender: int, amount: int) -> Iterator
 @_function("safeTransferFrom(address,address,uint256)")
 def _item(
     caller: Caller, token: str, owner: int, to: int, number: int, data: bytes = b""
-) -> Iterator[Effect]:
+) -> Iterator[Action]:
     yield from _items(caller, token, owner, to, [number], [1], data)
 
 
@@ -124,18 +175,20 @@ _function("safeTransferFrom(address,address,uint256,bytes)")(_item)
 @_function("safeTransferFrom(address,address,uint256,uint256,bytes)")
 def _some(
     caller: Caller, token: str, owner: int, to: int, number: int, amount: int, data: bytes
-) -> Iterator[Effect]:
+) -> Iterator[Action]:
     yield from _items(caller, token, owner, to, [number], [amount], data)
 
 
 @_function("safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)")
 def _items(
     caller: Caller, token: str, owner: int, to: int, numbers: list[int], amounts: list[int], data: bytes
-) -> Iterator[Effect]:
+) -> Iterator[Action]:
     # The standard's contracts refuse lists of two lengths; the longer one's rest would be left out here.
     if len(numbers) != len(amounts):
         yield Unknown(f"a transfer in collection {token} with more items than amounts, or fewer")
         return
+    if not numbers and not caller.legacy:
+        yield Unknown(f"a call of collection {token} that transfers no item")
     for number, amount in zip(numbers, amounts, strict=True):
         yield Pay(Asset(caller.chain, token, number=number), amount, address(to), address(owner))
     if data:
@@ -143,14 +196,14 @@ def _items(
 
 
 @_function("setApprovalForAll(address,bool)")
-def _approve_all(caller: Caller, token: str, spender: int, approved: int) -> Iterator[Effect]:
+def _approve_all(caller: Caller, token: str, spender: int, approved: int) -> Iterator[Action]:
     yield Allow(Asset(caller.chain, token), None if approved else 0, address(spender), owner=caller.account)
 
 
 # Safe
 
 
-@_function("execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)")
+@_guarded("execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)")
 def _execute(
     caller: Caller,
     safe: str,
@@ -164,7 +217,7 @@ def _execute(
     _gas_token: int,
     refund_to: int,
     _signatures: bytes,
-) -> Iterator[Effect]:
+) -> Iterator[Action]:
     yield from safe_transaction(caller, safe, to, value, data, operation, gas_price, refund_to)
 
 
@@ -177,29 +230,82 @@ def safe_transaction(
     operation: int,
     gas_price: int,
     refund_to: int,
-) -> Iterator[Effect]:
+) -> Iterator[Action]:
     """What the Safe does once enough of its owners have signed."""
     if caller.depth == _MAX_DEPTH:
-        yield Unknown(f"a transaction of Safe {safe} within too many others")
+        # The inner transaction stays undecoded, and may be a DELEGATECALL.
+        yield Unknown(f"a transaction of Safe {safe} within too many others", forbidden=True)
         return
     inner = replace(caller, account=safe, depth=caller.depth + 1)
-    for each in _operations(operation, to, value, data):
-        yield from _operate(inner, *each)
+    operations = _operations(inner, operation, to, value, data)
+    for each in operations:
+        yield from (replace(effect, via=(safe, *effect.via)) for effect in _operate(inner, *each))
+    if not operations and not caller.legacy:
+        yield Unknown(f"a call of Safe {safe} with an empty batch")
     if gas_price:
         payee = address(refund_to) if refund_to else "whoever sends it"
         yield Unknown(f"Safe {safe} pays {payee} for gas, and nothing here says how much")
 
 
-@_function("enableModule(address)")
-def _module(_caller: Caller, safe: str, module: int) -> Iterator[Effect]:
-    """It needs no signatures from then on."""
-    yield Unknown(f"module {address(module)} may take Safe {safe} and all that it has", forbidden=True)
+@_only_guarded("execTransactionFromModule(address,uint256,bytes,uint8)")
+@_only_guarded("execTransactionFromModuleReturnData(address,uint256,bytes,uint8)")
+@_only_guarded("executeUserOp(address,uint256,bytes,uint8)")
+@_only_guarded("executeUserOpWithErrorString(address,uint256,bytes,uint8)")
+def _execute_as_module(
+    caller: Caller, safe: str, to: int, value: int, data: bytes, operation: int
+) -> Iterator[Action]:
+    """Yield what a Safe does for one of its modules, or for its ERC-4337 module."""
+    yield from safe_transaction(caller, safe, to, value, data, operation, 0, 0)
+
+
+def _takeover(role: str, _caller: Caller, safe: str, contract: int) -> Iterator[Action]:
+    yield Unknown(f"{role} {address(contract)} may take Safe {safe} and all that it has", forbidden=True)
+
+
+# A module needs no signatures, a fallback handler vouches for any message in the Safe's name (ERC-1271), and
+# Safes up to 1.2.0 can replace their own code.
+_guarded("enableModule(address)")(partial(_takeover, "module"))
+_guarded("setFallbackHandler(address)")(partial(_takeover, "fallback handler"))
+_guarded("changeMasterCopy(address)")(partial(_takeover, "implementation"))
+
+
+@_only_guarded("setGuard(address)")
+def _guard(_caller: Caller, safe: str, guard: int) -> Iterator[Action]:
+    """Yield the danger of a new guard, which can also block its own removal."""
+    if guard:
+        yield Unknown(f"guard {address(guard)} may lock Safe {safe} for ever", forbidden=True)
+
+
+@_guarded("approveHash(bytes32)")
+@_guarded("signMessage(bytes)")
+def _approve_hash(_caller: Caller, safe: str, _content: int | bytes) -> Iterator[Action]:
+    yield Unknown(f"an approved hash may stand for any transaction of Safe {safe}", forbidden=True)
+
+
+@_guarded("addOwnerWithThreshold(address,uint256)")
+def _add_owner(caller: Caller, safe: str, owner: int, threshold: int) -> Iterator[Action]:
+    yield OwnerChange(caller.chain, safe, added=address(owner), threshold=threshold)
+
+
+@_guarded("removeOwner(address,address,uint256)")
+def _remove_owner(caller: Caller, safe: str, _previous: int, owner: int, threshold: int) -> Iterator[Action]:
+    yield OwnerChange(caller.chain, safe, removed=address(owner), threshold=threshold)
+
+
+@_guarded("swapOwner(address,address,address)")
+def _swap_owner(caller: Caller, safe: str, _previous: int, old: int, new: int) -> Iterator[Action]:
+    yield OwnerChange(caller.chain, safe, added=address(new), removed=address(old))
+
+
+@_guarded("changeThreshold(uint256)")
+def _change_threshold(caller: Caller, safe: str, threshold: int) -> Iterator[Action]:
+    yield OwnerChange(caller.chain, safe, threshold=threshold)
 
 
 _Operation = tuple[int, int | bytes, int, bytes]
 
 
-def _operate(safe: Caller, operation: int, to: int | bytes, value: int, data: bytes) -> Iterator[Effect]:
+def _operate(safe: Caller, operation: int, to: int | bytes, value: int, data: bytes) -> Iterator[Action]:
     if operation == _PLAIN_CALL:
         yield from safe.call(to, value, data)
     else:
@@ -207,16 +313,22 @@ def _operate(safe: Caller, operation: int, to: int | bytes, value: int, data: by
         yield Unknown(why, forbidden=True)
 
 
-def _operations(operation: int, to: int, value: int, data: bytes) -> list[_Operation]:
+def _operations(safe: Caller, operation: int, to: int, value: int, data: bytes) -> list[_Operation]:
     """Those that Safe's own code for many at once would do; else the one alone."""
     whole: list[_Operation] = [(operation, to, value, data)]
-    if operation == _PLAIN_CALL or address(to) not in _MULTI_SEND or not data.startswith(_MANY):
+    is_150 = address(to) in _MULTI_SEND_150 and not safe.legacy
+    if operation == _PLAIN_CALL or not (is_150 or address(to) in _MULTI_SEND) or not data.startswith(_MANY):
         return whole
     try:
         (packed,) = abi.arguments(("bytes",), data[_SELECTOR:])
-        return list(_unpacked(packed)) if isinstance(packed, bytes) else whole
+        steps = list(_unpacked(packed)) if isinstance(packed, bytes) else whole
     except Unreadable:
         return whole
+    itself = int(safe.account, 16)
+    return [
+        (kind, itself if is_150 and target == bytes(20) else target, amount, content)
+        for kind, target, amount, content in steps
+    ]
 
 
 def _unpacked(packed: bytes) -> Iterator[_Operation]:

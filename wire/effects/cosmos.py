@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from mpc.signing import Signature
 from wire.effects.effect import NETWORK, Asset, Effect, Pay, Text, Unreadable
 from wire.effects.protobuf import fields, sized
-from wire.scripts import is_visible
+from wire.scripts import visible_text
 
 # cosmos/tx/v1beta1/tx.proto, bank/v1beta1/tx.proto, base/v1beta1/coin.proto.
 _DOCUMENT = {1: bytes, 2: bytes, 3: bytes, 4: int}
@@ -39,13 +39,13 @@ class Transaction:
         # Who else pays the fee is none of the signer's.
         if not signers or not body[1] or fee[3] or fee[4]:
             raise Unreadable("no payment on a chain of Cosmos")
-        chain = f"{_text(_CHAIN, document[3])} (Cosmos)"
+        chain = chain_name(document[3])
         paid = [each for step in body[1] for each in _payments(chain, step)]
         fees = [_pay(chain, coin, NETWORK, paid[0].payer) for coin in fee[1]]
-        return cls(document[1], document[2], signers, (*paid, *_memo(body[2]), *fees))
+        return cls(document[1], document[2], signers, (*paid, *memo(body[2]), *fees))
 
-    def effects(self) -> Iterator[Effect]:
-        """The fees last."""
+    def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
+        """The fees last. Release 0.2.0 found the same effects."""
         yield from self.paid
 
     def signed(self, signature: Signature) -> bytes | None:
@@ -59,7 +59,7 @@ def _payments(chain: str, step: bytes) -> Iterator[Pay]:
     if wrapped[1] != _PAYS:
         raise Unreadable("a transaction on a chain of Cosmos that does more than pay")
     sent = fields(wrapped[2], _SEND)
-    payer, payee = (_text(_ACCOUNT, sent[at]) for at in (1, 2))
+    payer, payee = account(sent[1]), account(sent[2])
     if not sent[3]:
         raise Unreadable("a payment of nothing")
     for coin in sent[3]:
@@ -68,17 +68,27 @@ def _payments(chain: str, step: bytes) -> Iterator[Pay]:
 
 def _pay(chain: str, coin: bytes, payee: str, payer: str) -> Pay:
     parts = fields(coin, _COIN)
-    return Pay(Asset(chain, _text(_NAME, parts[1])), int(_text(_AMOUNT, parts[2])), payee, payer)
+    return payment(chain, parts[1], parts[2], payee, payer)
 
 
-def _memo(memo: bytes) -> Iterator[Text]:
+def chain_name(chain_id: bytes) -> str:
+    """Return the chain's name as effects have it. This and the next three functions raise Unreadable."""
+    return f"{_text(_CHAIN, chain_id)} (Cosmos)"
+
+
+def account(address: bytes) -> str:
+    return _text(_ACCOUNT, address)
+
+
+def payment(chain: str, denomination: bytes, amount: bytes, payee: str, payer: str) -> Pay:
+    return Pay(Asset(chain, _text(_NAME, denomination)), int(_text(_AMOUNT, amount)), payee, payer)
+
+
+def memo(data: bytes) -> Iterator[Text]:
     """By which an exchange tells whose it is."""
-    try:
-        text = memo.decode()
-    except UnicodeDecodeError:
-        raise Unreadable("a note that is no text") from None
-    if not all(map(is_visible, text.replace("\n", ""))):
-        raise Unreadable("a note with what nobody sees")
+    text = visible_text(data)
+    if text is None:
+        raise Unreadable("a note that is no visible text")
     if text:
         yield Text(text)
 

@@ -1,4 +1,8 @@
-"""Effects: together they are all that a signed message does, and what is not understood is Unknown."""
+"""Effects: together they are all that a signed message does, and what is not understood is Unknown.
+
+The field `via` lists the Safes whose transactions lead to an effect, the outermost first. The bytes do not
+prove that such a contract is a Safe, so people and rules must see its address.
+"""
 
 from dataclasses import dataclass
 
@@ -39,13 +43,16 @@ class Asset:
 @dataclass(frozen=True)
 class Pay:
     """to: an address in full, or NETWORK; payer: "" for the key that signs; deadline: by when it has to be
-    handed in, in Unix seconds, None for no limit."""
+    handed in, in Unix seconds, None for no limit; rent: the amount is an upper bound for the deposit in a new
+    token account on Solana, which the account's owner can withdraw."""
 
     asset: Asset
     amount: int
     to: str
     payer: str = ""
     deadline: int | None = None
+    rent: bool = False
+    via: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -60,6 +67,7 @@ class Allow:
     owner: str = ""
     until: int | None = None
     deadline: int | None = None
+    via: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -71,6 +79,20 @@ class Call:
     contract: str
     selector: str
     caller: str = ""
+    via: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class OwnerChange:
+    """A change of who controls a Safe. added, removed: an owner's address, "" for none; threshold: how many
+    owners must sign afterwards, None if that number stays."""
+
+    chain: str
+    safe: str
+    added: str = ""
+    removed: str = ""
+    threshold: int | None = None
+    via: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -87,6 +109,8 @@ class Unknown:
 
     why: str
     forbidden: bool = False
+    via: tuple[str, ...] = ()
 
 
-Effect = Pay | Allow | Call | Text | Unknown
+Action = Pay | Allow | Call | OwnerChange | Unknown
+Effect = Action | Text

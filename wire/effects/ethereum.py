@@ -83,13 +83,13 @@ class Transaction:
         items = [rlp.integer(each) if isinstance(each, int) else each for each in fields]
         return (bytes([self.type]) if self.type else b"") + rlp.encode(items)
 
-    def effects(self) -> Iterator[Effect]:
+    def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
         """The fee last."""
         chain = "any chain" if self.chain_id is None else f"chain {self.chain_id}"
         if self.chain_id is None:
             yield Unknown("it names no chain, so that it can be sent on every one (EIP-155)")
         if self.to:
-            yield from Caller(chain).call(self.to, self.value, self.data)
+            yield from Caller(chain, legacy=legacy).call(self.to, self.value, self.data)
         else:
             yield Unknown(f"a new contract on {spoken(chain)}, which has {len(self.data)} bytes of code")
             if self.value:

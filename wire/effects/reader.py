@@ -4,12 +4,12 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
 from wire.chains import EVM_TEXT
-from wire.effects import cosmos, tron
+from wire.effects import amino, cosmos, tron
 from wire.effects.effect import Effect, Text, Unknown, Unreadable
 from wire.effects.ethereum import Transaction
 from wire.effects.solana import Message
 from wire.opaque import opaque
-from wire.scripts import is_visible
+from wire.scripts import visible_text
 
 _Read = Transaction | Message | tron.Transaction | cosmos.Transaction
 # No message is one of two.
@@ -21,14 +21,16 @@ _TRANSACTIONS: Mapping[tuple[str, str], Sequence[Callable[[bytes], _Read]]] = {
 }
 
 
-def effects(scheme: str, hash: str, message: bytes) -> tuple[Effect, ...]:
+def effects(scheme: str, hash: str, message: bytes, *, legacy: bool = False) -> tuple[Effect, ...]:
     """At least one. scheme, hash: as a Sign request has them (wire.batch)."""
-    text = _text(_content(message) if hash == "keccak256" else message)
+    text = visible_text(_content(message) if hash == "keccak256" else message)
     said = () if text is None else (Text(text),)
     if hidden := opaque(message, hash):
         return Unknown(hidden), *said
     if parsed := transaction(scheme, hash, message):
-        return tuple(parsed.effects())
+        return tuple(parsed.effects(legacy=legacy))
+    if text is not None and amino.is_transaction(text) and not legacy:
+        return amino.effects(text)
     return said or (Unknown(f"{len(message)} bytes that are no text, and no transaction that is known here"),)
 
 
@@ -48,12 +50,3 @@ def _content(message: bytes) -> bytes:
             if rest[:digits] == str(len(rest) - digits).encode():
                 return rest[digits:]
     return message
-
-
-def _text(message: bytes) -> str | None:
-    """As people read it; None where it is no text of visible characters and line breaks."""
-    try:
-        text = message.decode()
-    except UnicodeDecodeError:
-        return None
-    return text if all(map(is_visible, text.replace("\n", ""))) else None

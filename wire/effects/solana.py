@@ -1,7 +1,6 @@
 """What Solana's messages do."""
 
-from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -18,7 +17,10 @@ _TOKENS = (token_account.TOKENS, token_account.TOKENS_2022)
 # The first bytes of an instruction's data, how long that is, and how many accounts it names.
 _TRANSFER, _ADVANCE_NONCE = (b"\x02\0\0\0", 12, 2), (b"\x04\0\0\0", 4, 3)
 _TRANSFER_CHECKED = (b"\x0c", 10, 4)
-_UNIT_LIMIT, _UNIT_PRICE = (b"\x02", 5, 0), (b"\x03", 9, 0)
+# Compute budget instructions by their first byte, with the size of their number: heap size, unit limit, unit
+# price and size of loaded accounts. The runtime ignores their accounts and any bytes after the number.
+_UNIT_LIMIT, _UNIT_PRICE = b"\x02", b"\x03"
+_BUDGET_SIZES = {b"\x01": 4, _UNIT_LIMIT: 4, _UNIT_PRICE: 8, b"\x04": 4}
 # Makes an owner's account for a token; the second one goes on where there is one.
 _NEW_ACCOUNT = ((b"", 0, 6), (b"\0", 1, 6), (b"\x01", 1, 6))
 # Lamports; units of computing, whose price is in millionths (solana.com/docs/core/fees). Signatures that
@@ -34,30 +36,37 @@ class Message(Form):
     def durable_nonce(self) -> str:
         """The account whose nonce it names in place of a recent blockhash, "" for none (solana.com/docs)."""
         first = self.instructions[0] if self.instructions else None
-        if first and self.accounts[first.program] == _SYSTEM and first.is_a(_ADVANCE_NONCE):
-            return self._address(first.accounts[0])
-        return ""
+        if first is None or self.accounts[first.program] != _SYSTEM:
+            return ""
+        # The runtime looks only at the instruction's first four bytes and its first account.
+        if not first.data.startswith(_ADVANCE_NONCE[0]) or not first.accounts:
+            return ""
+        position = first.accounts[0]
+        return self._address(position) if position < len(self.accounts) else "an account in a lookup table"
 
-    def effects(self) -> Iterator[Effect]:
-        """The fees last, with what is left as deposits."""
-        fees = Counter({0: self._fee()})
+    def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
+        """The fee last."""
         if self.lookups:
-            yield Unknown("it works with accounts that are not in the message, but in tables on Solana")
+            programs = dict.fromkeys(self._address(each.program) for each in self.instructions)
+            called = f", and calls {', '.join(programs)}" if programs else ""
+            yield Unknown(
+                f"it works with accounts that are not in the message, but in tables on Solana{called}"
+            )
         else:
             # That a nonce is used up pays nobody; wire.lasting says what it is good for.
-            for each in self.instructions[bool(self.durable_nonce) :]:
-                yield from self._effects(each)
-                if self._opens(each):
-                    fees[each.accounts[0]] += _DEPOSIT
-        for payer, fee in fees.items():
-            yield Pay(_COIN, fee, NETWORK, self._payer(payer))
+            advances = bool(self.durable_nonce) and self.instructions[0].is_a(_ADVANCE_NONCE)
+            for each in self.instructions[advances:]:
+                if self.accounts[each.program] != _BUDGET or not (legacy or _budget(each) is not None):
+                    yield from self._effects(each)
+        yield Pay(_COIN, self._fee(legacy), NETWORK, self._payer(0))
 
     def _effects(self, instruction: Instruction) -> Iterator[Effect]:
         program, named = self.accounts[instruction.program], instruction.accounts
-        if program == _BUDGET or (
-            self._opens(instruction) and self.accounts[named[5]] == token_account.TOKENS
-        ):
-            return
+        if self._opens(instruction):
+            # The owner can close the account and keep the deposit.
+            yield Pay(_COIN, _DEPOSIT, self._address(named[2]), self._payer(named[0]), rent=True)
+            if self.accounts[named[5]] == token_account.TOKENS:
+                return
         if program == _SYSTEM and instruction.is_a(_TRANSFER):
             amount = int.from_bytes(instruction.data[4:], "little")
             yield Pay(_COIN, amount, self._address(named[1]), self._payer(named[0]))
@@ -99,15 +108,29 @@ class Message(Form):
         """Who signs alone is the vault's key."""
         return "" if position == 0 and self.signers == 1 else self._address(position)
 
-    def _fee(self) -> int:
+    def _fee(self, legacy: bool) -> int:
         """The most that it can be: a limit that is not set depends on the programs."""
         if self.version == VERSION_1:
             return self.signers * _FEE_OF_A_SIGNATURE + self.priority_fee
-        budget = [each for each in self.instructions if self.accounts[each.program] == _BUDGET]
-        units = _largest((each for each in budget if each.is_a(_UNIT_LIMIT)), _MAX_UNITS)
-        price = _largest((each for each in budget if each.is_a(_UNIT_PRICE)), 0)
+        units = self._largest(_UNIT_LIMIT, _MAX_UNITS, legacy)
+        price = self._largest(_UNIT_PRICE, 0, legacy)
         return self.signers * _FEE_OF_A_SIGNATURE + -(-min(units, _MAX_UNITS) * price // _MILLION)
 
+    def _largest(self, kind: bytes, default: int, legacy: bool) -> int:
+        """Return the largest number that compute budget instructions of this kind set."""
+        numbers = (
+            _budget(each)
+            for each in self.instructions
+            if self.accounts[each.program] == _BUDGET
+            and each.data.startswith(kind)
+            and (not legacy or each.is_a((kind, 1 + _BUDGET_SIZES[kind], 0)))
+        )
+        return max((each for each in numbers if each is not None), default=default)
 
-def _largest(instructions: Iterable[Instruction], default: int) -> int:
-    return max((int.from_bytes(each.data[1:], "little") for each in instructions), default=default)
+
+def _budget(instruction: Instruction) -> int | None:
+    """Return the number that a compute budget instruction sets, or None if it is of no known kind."""
+    size = _BUDGET_SIZES.get(instruction.data[:1])
+    if size is None or len(instruction.data) <= size:
+        return None
+    return int.from_bytes(instruction.data[1 : 1 + size], "little")

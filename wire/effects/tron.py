@@ -1,5 +1,6 @@
 """Tron's transactions before they are signed: payments of its coin, and calls of contracts."""
 
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
@@ -13,6 +14,7 @@ from wire.effects.protobuf import fields, sized
 _CHAIN = "Tron"
 _COIN = Asset(_CHAIN, symbol="TRX", decimals=6)
 _ACCOUNT, _PREFIX = 21, b"\x41"
+_EVM_ADDRESS = re.compile("0x([0-9a-fA-F]{40})")
 # Of protocol.Transaction.raw, its contract, and what that is wrapped in (tronprotocol/protocol, Tron.proto).
 _RAW = {1: bytes, 4: bytes, 8: int, 11: bytes, 14: int, 18: int}
 _CONTRACT, _ANY = {1: int, 2: bytes}, {1: bytes, 2: bytes}
@@ -51,14 +53,14 @@ class Transaction:
             raise Unreadable("a transaction of Tron without its accounts")
         return cls(message, *accounts, call[3], call.get(4, b""), raw[18])
 
-    def effects(self) -> Iterator[Effect]:
+    def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
         """The fee last."""
         payer = _address(self.owner)
         if self.value or not self.data:
             yield Pay(_COIN, self.value, _address(self.to), payer)
         if self.data:
-            for each in Caller(_CHAIN, payer).call(self.to[1:], 0, self.data):
-                yield _here(each)
+            caller = Caller(_CHAIN, payer, native=None if legacy else _COIN, legacy=legacy)
+            yield from map(_here, caller.call(self.to[1:], 0, self.data))
         size = (len(self.raw) + _REST) * _FEE_OF_A_BYTE
         yield Pay(_COIN, self.fee_limit + size + _FEE_OF_AN_ACCOUNT, NETWORK, payer)
 
@@ -75,10 +77,11 @@ def _here(effect: Any) -> Effect:
     """With Tron's addresses: contracts there are those of Ethereum."""
 
     def named(value: str) -> str:
-        return _address(_PREFIX + bytes.fromhex(value[2:])) if value.startswith("0x") else value
+        return _EVM_ADDRESS.sub(lambda found: _address(_PREFIX + bytes.fromhex(found[1])), value)
 
-    names = ("to", "payer", "spender", "owner", "contract", "caller")
-    changes: dict[str, Any] = {name: named(getattr(effect, name)) for name in names if hasattr(effect, name)}
+    texts = {name: value for name, value in vars(effect).items() if isinstance(value, str)}
+    changes: dict[str, Any] = {name: named(value) for name, value in texts.items()}
+    changes["via"] = tuple(map(named, effect.via))
     if asset := getattr(effect, "asset", None):
         changes["asset"] = replace(asset, contract=named(asset.contract))
     changed: Effect = replace(effect, **changes)

@@ -9,7 +9,18 @@ from itertools import chain
 from wire.amounts import decimal
 from wire.book import EMPTY, Book
 from wire.effects import chains
-from wire.effects.effect import NETWORK, UNLIMITED, Allow, Asset, Call, Effect, Pay, Text, Unknown
+from wire.effects.effect import (
+    NETWORK,
+    UNLIMITED,
+    Allow,
+    Asset,
+    Call,
+    Effect,
+    OwnerChange,
+    Pay,
+    Text,
+    Unknown,
+)
 
 # Of a summary; all of them stand beside their messages.
 MAX_SAID = 8
@@ -35,8 +46,22 @@ def _sentence(phrase: str) -> str:
 
 
 def is_clear(effect: Effect) -> bool:
-    """Whether it is known what it does."""
-    return not isinstance(effect, Unknown | Call)
+    """Return whether rules and notifications can judge the effect. Undecoded effects and changes of a Safe's
+    owners need a person at the node."""
+    return not isinstance(effect, Unknown | Call | OwnerChange)
+
+
+def cautions(effects: Iterable[Effect]) -> list[str]:
+    """Return the warnings that go with these effects."""
+    kinds, found = set(map(type, effects)), []
+    if OwnerChange in kinds:
+        found.append(
+            "THIS CHANGES WHO CONTROLS A SAFE. The owners can take everything in it: check each address and"
+            " the threshold over another channel before you approve."
+        )
+    if kinds & {Unknown, Call}:
+        found.append("Nobody here can tell all that this does. If you cannot either, reject it (R34).")
+    return found
 
 
 def _by(deadline: int | None) -> str:
@@ -55,6 +80,20 @@ def _moment(seconds: int) -> str:
     return f"{date} {rest // 3600:02}:{rest // 60 % 60:02}:{rest % 60:02} UTC"
 
 
+def _unnamed_safes(effect: Effect) -> list[tuple[str, str]]:
+    """Return chain and address of the Safes in `via`, except the Safe that the phrase names as the actor."""
+    match effect:
+        case Text():
+            return []
+        case Pay(asset, payer=actor) | Allow(asset, owner=actor):
+            where = asset.chain
+        case Call(where, caller=actor) | OwnerChange(where, safe=actor):
+            pass
+        case Unknown(actor):
+            where = ""
+    return [(where, each) for each in dict.fromkeys(effect.via) if each not in actor]
+
+
 @dataclass(frozen=True)
 class _Speaker:
     """book: of the vault whose key signs."""
@@ -62,17 +101,26 @@ class _Speaker:
     book: Book
 
     def rank(self, effect: Effect) -> int:
+        # Many harmless unknown calls must not push these out of a summary.
+        if isinstance(effect, OwnerChange) or (isinstance(effect, Unknown) and effect.forbidden):
+            return -1
         if not is_clear(effect) or self._is_trap(effect):
             return 0
         return 2 if isinstance(effect, Pay) and effect.to == NETWORK else 1
 
     def phrase(self, effect: Effect) -> str:
+        safes = ", ".join(f"Safe {self._name(where, each)}" for where, each in _unnamed_safes(effect))
+        return f"through {safes}, {self._phrase(effect)}" if safes else self._phrase(effect)
+
+    def _phrase(self, effect: Effect) -> str:
         match effect:
             case Pay(asset, amount, to, payer) if to == NETWORK:
                 return f"fee at most {self._amount(asset, amount)}{self._from(asset, payer)}"
             case Pay(asset, amount, to, payer, deadline):
                 what, whom = self._amount(asset, amount), self._name(asset.chain, to, asset.contract)
                 where = f"{chains.spoken(asset.chain)}{self._from(asset, payer)}"
+                if effect.rent:
+                    return f"pay at most {what} to {whom} on {where}, as rent for its token account"
                 return f"pay {what} to {whom} on {where}{_by(deadline)}"
             case Allow(asset, amount, spender, more, owner, until, deadline):
                 what, whom = (
@@ -86,6 +134,12 @@ class _Speaker:
                 by = f" by {self._name(where, caller)}" if caller else ""
                 what = f"{self._name(where, contract)} on {chains.spoken(where)}{by} (0x{selector})"
                 return f"call {what}: what that does nobody here can tell"
+            case OwnerChange(where, safe, added, removed, threshold):
+                steps = [f"add owner {self._name(where, added)}"] if added else []
+                steps += [f"remove owner {self._name(where, removed)}"] if removed else []
+                steps += [] if threshold is None else [f"set the threshold to {threshold}"]
+                what = f"Safe {self._name(where, safe)} on {chains.spoken(where)}"
+                return f"CHANGE WHO CONTROLS {what}: {' and '.join(steps)}"
             case Text():
                 return "sign a text"
             case Unknown(why):

@@ -89,5 +89,5 @@ def test_a_token_is_paid_to_somebody_who_has_none(payer: Payer) -> None:
     before = payer.chain.get_balance(payer.key)
     payer.send(MessageV0.try_compile(payer.key, steps, [], payer.chain.latest_blockhash()))
     assert TokenAccount.from_bytes(payer.chain.get_account(new).data).amount == 60
-    # What approvers read of the fee.
+    # The fee and the rent, as approvers read them.
     assert before - payer.chain.get_balance(payer.key) == 2_044_280
