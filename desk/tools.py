@@ -1,6 +1,7 @@
 """Keys by which tools of Ethereum and Solana ask a vault to pay."""
 
 from contextlib import suppress
+from datetime import UTC, datetime, time
 from typing import Any
 
 from django import forms
@@ -30,7 +31,9 @@ def _desk(request: HttpRequest, vault_id: str) -> tuple[Desk, Vault]:
 @page
 def tools(request: HttpRequest, vault_id: str) -> HttpResponse:
     desk, vault = _desk(request, vault_id)
-    keys = RpcKey.objects.filter(vault=vault).order_by("revoked_at", "-created_at")
+    keys = (
+        RpcKey.objects.filter(vault=vault).select_related("owner__user").order_by("revoked_at", "-created_at")
+    )
     title = f"Tools that may ask {vault.name} to pay"
     return desk.show("tools", title=title, vault=vault, keys=keys, chains=settings.QUORATE["ETHEREUM_NODES"])
 
@@ -42,6 +45,12 @@ _SOLANA = 0
 class NewTool(forms.Form):
     name = forms.CharField(label="Name", max_length=30, help_text="What will use it.")
     chain = forms.TypedChoiceField(label="Chain", coerce=int)
+    expires_at = forms.DateField(
+        label="Valid until",
+        required=False,
+        widget=forms.DateInput({"type": "date"}),
+        help_text="Leave it empty for no expiry. The key also stops working if your account is disabled.",
+    )
 
     def __init__(self, posted: object) -> None:
         super().__init__(posted)  # type: ignore[arg-type]
@@ -64,7 +73,13 @@ def new_tool(request: HttpRequest, vault_id: str) -> HttpResponse:
     form = NewTool(desk.posted)
     if form.is_valid() and check_recent(request, form):
         try:
-            made = make_key(actor=desk.actor, vault=vault, name=form.cleaned_data["name"])
+            last_day = form.cleaned_data["expires_at"]
+            made = make_key(
+                actor=desk.actor,
+                vault=vault,
+                name=form.cleaned_data["name"],
+                expires_at=last_day and datetime.combine(last_day, time.max, UTC),
+            )
             chain = form.cleaned_data["chain"]
             shown = _for_solana(made) if chain == _SOLANA else {"url": made.url(chain)}
             return desk.show("tool", title=f"The key of {made.key.name}", vault=vault, **shown)

@@ -9,7 +9,7 @@ from rpc.models import Asked, RpcKey
 @admin.register(RpcKey)
 class RpcKeyAdmin(ReadOnlyAdmin):
     organisation_path = "vault__organisation"
-    list_display = ("name", "vault", "id", "created_at", "revoked_at")
+    list_display = ("name", "vault", "id", "owner", "created_at", "expires_at", "revoked_at")
     exclude = ("secret_hash",)
 
 

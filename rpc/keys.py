@@ -4,6 +4,7 @@ import secrets
 import uuid
 from base64 import b64decode
 from dataclasses import dataclass, field
+from datetime import datetime
 from hashlib import sha256
 from hmac import compare_digest
 from urllib.parse import urlsplit
@@ -16,8 +17,8 @@ from rpc.errors import FORBIDDEN, RpcError
 from rpc.models import RpcKey
 from runtime import rates
 from vaults.actors import Actor
-from vaults.errors import wrong_state
-from vaults.models import Vault
+from vaults.errors import invalid, wrong_state
+from vaults.models import Member, Role, Vault
 from vaults.text import read_name
 
 _SECRET_BYTES = 32
@@ -41,15 +42,37 @@ class MadeKey:
         return f"{site.scheme}://{self.token}@{site.netloc}/rpc/{self.key.vault_id}/{chain_id}"
 
 
-def make_key(*, actor: Actor, vault: Vault, name: str) -> MadeKey:
-    """Raises ServiceError 2006 for a name that is none."""
+def make_key(
+    *, actor: Actor, vault: Vault, name: str, owner: Member | None = None, expires_at: datetime | None = None
+) -> MadeKey:
+    """Create a key. Raises ServiceError 2006 for a bad name, owner or expiry.
+
+    owner: by default the acting member, or else the organisation's first active administrator. A key has no
+    owner only if the organisation has no such person.
+    """
     name, secret = read_name(name, field="name", max_length=30), secrets.token_hex(_SECRET_BYTES)
+    owner = owner or actor.member or _first_administrator(vault)
+    if owner is not None and (owner.organisation_id != vault.organisation_id or not owner.user.is_active):
+        raise invalid("owner", f"{owner.name} is not an active member of the vault's organisation")
+    if expires_at is not None and expires_at <= timezone.now():
+        raise invalid("expires_at", "must be in the future")
     with transaction.atomic():
-        key = RpcKey.objects.create(vault=vault, name=name, secret_hash=_hash(secret))
-        actor.did(
-            "rpc_key.granted", _subject(key), {"name": name, "vault": str(vault.id)}, vault.organisation_id
+        key = RpcKey.objects.create(
+            vault=vault, name=name, secret_hash=_hash(secret), owner=owner, expires_at=expires_at
         )
+        detail = {
+            "name": name,
+            "vault": str(vault.id),
+            "owner": str(owner.id) if owner else "",
+            "expires_at": expires_at.isoformat() if expires_at else "",
+        }
+        actor.did("rpc_key.granted", _subject(key), detail, vault.organisation_id)
     return MadeKey(key, secret)
+
+
+def _first_administrator(vault: Vault) -> Member | None:
+    active = Member.objects.filter(organisation=vault.organisation_id, role=Role.ADMIN, user__is_active=True)
+    return active.order_by("created_at").first()
 
 
 def revoke_key(*, actor: Actor, key: RpcKey) -> None:
@@ -76,11 +99,16 @@ def key_of(token: str, vault_id: uuid.UUID, needed: str) -> RpcKey:
         key_id = uuid.UUID(name)
     except ValueError:
         raise RpcError(FORBIDDEN, f"A key is missing: {needed}") from None
-    key = RpcKey.objects.select_related("vault__organisation").filter(pk=key_id, vault=vault_id).first()
+    rows = RpcKey.objects.select_related("vault__organisation", "owner__user")
+    key = rows.filter(pk=key_id, vault=vault_id).first()
     # Compared in any case: the time that it takes tells nobody which keys there are.
     known = compare_digest(key.secret_hash if key else "", _hash(secret))
     if key is None or not known or key.revoked_at is not None:
         raise RpcError(FORBIDDEN, "The key is unknown, revoked or of another vault.")
+    if key.expires_at is not None and key.expires_at <= timezone.now():
+        raise RpcError(FORBIDDEN, "The key has expired: ask an administrator for a new one.")
+    if key.owner is not None and not key.owner.user.is_active:
+        raise RpcError(FORBIDDEN, "The account of the key's owner is disabled: ask for a new key.")
     return key
 
 

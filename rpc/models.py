@@ -9,20 +9,25 @@ from django.db.models import Q
 from django.utils import timezone
 
 from tss.models import TssRequest
-from vaults.models import Vault
+from vaults.models import Member, Vault
 
 
 class RpcKey(models.Model):
     """May ask one vault for signatures, and do nothing else.
 
     secret_hash: SHA-256 of a secret that was made here, hex. Unlike the signature of an API key it could be
-    sent again by whoever reads it, so it is no API key.
+    sent again by whoever reads it, so it is no API key. owner: the key stops working while this member's
+    account is disabled; keys from before 0.3.0 have none.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="rpc_keys")
     name = models.CharField(max_length=30)
     secret_hash = models.CharField(max_length=64)
+    owner = models.ForeignKey(
+        Member, null=True, blank=True, on_delete=models.PROTECT, related_name="rpc_keys"
+    )
+    expires_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
     revoked_at = models.DateTimeField(null=True, blank=True)
 

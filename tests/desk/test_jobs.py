@@ -200,8 +200,9 @@ def test_urls_of_ethereums_tools(site: Site, ada: Browser, monkeypatch: pytest.M
     assert "for Solana" in text(ada.get(reverse("desk:tools", args=[vault])))
     text(post(ada, "new_tool", vault, name="cast", chain=1), 400)
     monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {1: "https://node.example"})
-    page = text(post(ada, "new_tool", vault, name="cast", chain=1))
-    made = RpcKey.objects.get()
+    assert "future" in text(post(ada, "new_tool", vault, name="cast", chain=1, expires_at="2020-01-01"), 400)
+    page = text(post(ada, "new_tool", vault, name="cast", chain=1, expires_at="2999-01-31"))
+    made = RpcKey.objects.get(owner__user__username="ada", expires_at__date="2999-01-31")
     assert re.search(rf"http://{made.id}:[0-9a-f]{{64}}@localhost:8700/rpc/{vault}/1\b", page)
     solana = text(post(ada, "new_tool", vault, name="keychain", chain=0))
     token = f"{RpcKey.objects.get(name='keychain').id}:"

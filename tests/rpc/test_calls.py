@@ -1,6 +1,7 @@
 """What else tools call, in the forms that they have; and who may."""
 
 import json
+from datetime import timedelta
 from io import StringIO
 from typing import Any
 
@@ -8,10 +9,12 @@ import pytest
 from coincurve import PublicKey
 from django.conf import LazySettings
 from django.core.management import CommandError, call_command
+from django.db.models import F
 
 from audit.models import AuditRow
 from mpc.message_hash import hash_message
 from rpc import keys
+from rpc.models import RpcKey
 from tests.rpc.conftest import Tool, unknown_login
 from tests.tss.asking import policy
 from tests.tss.nodes import SYSTEM
@@ -115,3 +118,33 @@ def test_urls_are_made_and_ended_by_command(tool: Tool) -> None:
     for arguments in (("add", "--vault", made["key"], "--name", "x"), ("revoke", "--key", "x")):
         with pytest.raises(CommandError, match="there is no"):
             run(*arguments)
+
+
+def test_a_key_ends_with_its_expiry_and_with_its_owners_account(tool: Tool) -> None:
+    def member(name: str, role: str) -> Any:
+        user = services.create_user(actor=SYSTEM, username=name, password="long enough for this test")
+        return services.add_member(
+            actor=SYSTEM, organisation=tool.site.organisation, user=user, role=role, name=name
+        )
+
+    def made(*options: str) -> dict[str, Any]:
+        output = StringIO()
+        call_command("rpc", "add", "--vault", str(tool.site.vault.id), "--name", "x", *options, stdout=output)
+        return json.loads(output.getvalue())
+
+    def refusal(key: dict[str, Any]) -> str:
+        answer = tool.post({"id": 1, "method": "eth_chainId"}, login=key["token"]).json
+        return answer["error"]["message"] if "error" in answer else ""
+
+    olga, _ = member("olga", "operator"), member("ada", "admin")
+    hers, short, old = made("--owner", "olga"), made("--expires-days", "1"), made("--owner", "olga")
+    RpcKey.objects.filter(pk=old["key"]).update(owner=None)  # as release 0.2.0 stored it
+    assert (hers["owner"], hers["expires_at"], short["owner"]) == ("olga", None, "ada")
+    assert [refusal(each) for each in (hers, short, old)] == ["", "", ""]
+    call_command("access", "disable-user", "--username", "olga", stdout=StringIO())
+    RpcKey.objects.filter(pk=short["key"]).update(expires_at=F("expires_at") - timedelta(days=1))
+    assert "owner is disabled" in refusal(hers)
+    assert "has expired" in refusal(short)
+    assert refusal(old) == ""
+    with pytest.raises(CommandError, match=f"{olga.name} is not an active member"):
+        made("--owner", "olga")

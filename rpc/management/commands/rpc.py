@@ -1,15 +1,26 @@
-"""manage.py rpc (add --vault VAULT --name NAME [--chain N] | revoke --key ID | list)"""
+"""manage.py rpc (add --vault VAULT --name NAME [--chain N] [--owner USER] [--expires-days N]
+| revoke --key ID | list)"""
 
+from datetime import timedelta
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.utils import timezone
 
 from rpc.keys import make_key, revoke_key
 from rpc.models import RpcKey
-from vaults.management.printing import print_json, service_errors, shell_actor, typed_id, whole_number
+from vaults.management.printing import (
+    find_member,
+    print_json,
+    service_errors,
+    shell_actor,
+    typed_id,
+    whole_number,
+)
 from vaults.models import Vault
 
 _MAX_CHAIN = 2**53 - 1
+_MAX_DAYS = 1_000_000
 
 
 class Command(BaseCommand):
@@ -21,6 +32,12 @@ class Command(BaseCommand):
         add.add_argument("--vault", required=True, help="its id")
         add.add_argument("--name", required=True, help="of who will have it")
         add.add_argument("--chain", type=whole_number(1, _MAX_CHAIN), default=1, help="default: %(default)s")
+        add.add_argument(
+            "--owner",
+            default="",
+            help="username of the member with whose account the key ends; default: the first administrator",
+        )
+        add.add_argument("--expires-days", type=whole_number(1, _MAX_DAYS), help="default: no expiry")
         acts.add_parser("revoke").add_argument("--key", required=True, help="the part before the colon")
         acts.add_parser("list")
 
@@ -35,8 +52,28 @@ def _add(options: dict[str, Any]) -> dict[str, Any]:
     vault = Vault.objects.filter(pk=id).first() if id else None
     if vault is None:
         raise CommandError(f"there is no vault {options['vault']}")
-    made = make_key(actor=shell_actor(), vault=vault, name=options["name"])
-    return {"key": str(made.key.id), "url": made.url(options["chain"]), "token": made.token}
+    days = options["expires_days"]
+    made = make_key(
+        actor=shell_actor(),
+        vault=vault,
+        name=options["name"],
+        owner=find_member(vault.organisation, options["owner"]) if options["owner"] else None,
+        expires_at=timezone.now() + timedelta(days=days) if days else None,
+    )
+    return {
+        "key": str(made.key.id),
+        "url": made.url(options["chain"]),
+        "token": made.token,
+        **_ends(made.key),
+    }
+
+
+def _ends(key: RpcKey) -> dict[str, str | None]:
+    """Return what ends the key without a revocation."""
+    return {
+        "owner": key.owner.user.get_username() if key.owner else None,
+        "expires_at": key.expires_at.isoformat() if key.expires_at else None,
+    }
 
 
 def _revoke(options: dict[str, Any]) -> dict[str, Any]:
@@ -49,7 +86,7 @@ def _revoke(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def _list(_: dict[str, Any]) -> dict[str, Any]:
-    rows = RpcKey.objects.select_related("vault").order_by("created_at")
+    rows = RpcKey.objects.select_related("vault", "owner__user").order_by("created_at")
     return {
         "keys": [
             {
@@ -57,6 +94,7 @@ def _list(_: dict[str, Any]) -> dict[str, Any]:
                 "name": each.name,
                 "vault": str(each.vault_id),
                 "revoked": bool(each.revoked_at),
+                **_ends(each),
             }
             for each in rows
         ]
