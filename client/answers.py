@@ -74,6 +74,11 @@ class RequestData:
         return str(self.answer["tss_request_id"])
 
     @property
+    def external_id(self) -> str:
+        """Return the name under which nodes know the payment: its idempotency key, or "" if it has none."""
+        return str(self.answer.get("external_id") or "")
+
+    @property
     def vault_id(self) -> str:
         return str(self.answer["vault_id"])
 

@@ -105,4 +105,6 @@ class AsyncRequest(RequestData):
         return await self._client.run(self._client._requests.act(self.id, "retry"))
 
     async def replace(self, *, call_off: bool = False, rise: int | None = None) -> "AsyncRequest":
-        return await self._client.run(self._client._requests.replace(self.id, call_off, rise))
+        return await self._client.run(
+            self._client._requests.replace(self.id, call_off, rise, self.external_id)
+        )

@@ -141,4 +141,4 @@ class Request(RequestData):
 
     def replace(self, *, call_off: bool = False, rise: int | None = None) -> "Request":
         """For a payment that is stuck: another with higher fees, by `rise` %, or one that pays nothing."""
-        return self._client.run(self._client._requests.replace(self.id, call_off, rise))
+        return self._client.run(self._client._requests.replace(self.id, call_off, rise, self.external_id))

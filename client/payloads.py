@@ -25,7 +25,8 @@ class Wanted(TypedDict, total=False):
 
     path: of the key, where it is not the first address's; scheme: another than the usual one; group: id of
     the group that shall sign, where several could; note: for those who approve; idempotency_key: the request
-    that it was given with before is the same one.
+    that it was given with before is the same one. It is also sent as `external_id`, for which nodes with
+    `requesters` in their rules sign only one payment, however much later it is asked for again.
     """
 
     evm: Any

@@ -136,7 +136,9 @@ class Requests(Generic[R]):
         return self.made((yield from ask("GET", f"/requests/{id}", wait_s=wait_s)))
 
     def make(self, vault_id: str, body: Mapping[str, Any], once: str = "", wait_s: int = 0) -> Steps[R]:
-        path = f"/vaults/{vault_id}/requests"
+        path, once = f"/vaults/{vault_id}/requests", once or uuid.uuid4().hex
+        # The signature does not cover the header, so nodes see the idempotency key only in the body.
+        body = {"external_id": once, **body}
         return self.made((yield from ask("POST", path, body=body, once=once, wait_s=wait_s)))
 
     def make_and_wait(self, vault_id: str, body: Mapping[str, Any], once: str, timeout: float) -> Steps[R]:
@@ -151,8 +153,8 @@ class Requests(Generic[R]):
         """cancel or retry."""
         return self.made((yield from ask("POST", f"/requests/{id}/{act}")))
 
-    def replace(self, id: str, call_off: bool, rise: int | None) -> Steps[R]:
-        body = {"call_off": call_off, "rise": rise}
+    def replace(self, id: str, call_off: bool, rise: int | None, external_id: str = "") -> Steps[R]:
+        body = {"call_off": call_off, "rise": rise, "external_id": external_id or None}
         return self.made((yield from ask("POST", f"/requests/{id}/replace", body=body)))
 
     def wait(self, id: str, timeout: float) -> Steps[R]:

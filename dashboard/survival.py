@@ -4,7 +4,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from math import comb
 
-from vaults.models import Group, GroupType
+from vaults.models import Group, GroupType, Node, NodeKind
+from wire.quorums import overlap_warning
 
 # Beyond this many states the exact table would take too long for a page.
 _MAX_STATES = 50_000
@@ -63,6 +64,22 @@ def limits(groups: Sequence[Group]) -> list[tuple[Group, str, int]]:
     return [
         (each, f"{each.participants / each.threshold:.3g}", each.participants - each.threshold + 1)
         for each in signing or [each for each in groups if each.type == GroupType.MAIN]
+    ]
+
+
+def overlap_warnings(groups: Sequence[Group]) -> list[tuple[Group, str]]:
+    """Return the groups that can sign and whose quorums need not share an honest node. Reads `holders`."""
+    members = {
+        group: {each.node_id for each in group.holders.all()}
+        for group in groups
+        if group.type != GroupType.RECOVERY
+    }
+    nodes = Node.objects.filter(pk__in={each for ids in members.values() for each in ids})
+    services = set(nodes.filter(kind=NodeKind.SERVICE).values_list("pk", flat=True))
+    return [
+        (group, warning)
+        for group, ids in members.items()
+        if (warning := overlap_warning(group.threshold, group.participants, len(ids & services)))
     ]
 
 

@@ -161,6 +161,7 @@ def vault(request: HttpRequest, viewer: Viewer, vault_id: str) -> Page:
         "gone": gone & set(holders),
         "outlook": survival.outlook(in_use, gone),
         "limits": survival.limits(in_use),
+        "overlap_warnings": survival.overlap_warnings(in_use),
         "topology": pictures.topology(survival.outlook(groups, gone), gone),
         "survival": survival.table(in_use),
         "newest": selectors.newest_requests(viewer, vault=row),

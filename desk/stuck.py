@@ -13,7 +13,7 @@ from desk.asking import SCOPE, Note, ask
 from desk.frame import at_desk, page
 from tss.models import TssRequest
 from tss.services import replace_request
-from tss.services.replacing import LEAST_RISE, MAX_RISE, USUAL_RISE
+from wire.fee_bump import LEAST_RISE, MAX_RISE, USUAL_RISE
 
 
 class Replacement(Note):

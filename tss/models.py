@@ -85,6 +85,9 @@ class TssRequest(models.Model):
     )
     # Of a Sign: the one whose payments it was asked to speed up or to call off.
     replaces = models.ForeignKey("self", null=True, on_delete=models.PROTECT, related_name="replaced_by")
+    # The API client's name for the payment, and its signed request as canonical JSON, for the nodes (R35).
+    external_id = models.CharField(max_length=255, blank=True, default="", db_default="")
+    signed_request = models.TextField(blank=True, default="", db_default="")
     intent = models.TextField()  # canonical JSON
     digest = models.CharField(max_length=64, unique=True)
     # Canonical JSON: the roster that the target group would have, the source's, the policy that governs, and

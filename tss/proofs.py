@@ -65,6 +65,8 @@ def documents(request: TssRequest, proved: Proved = NOTHING) -> dict[str, Any]:
     chain = certificates(wanted, proved.sets) if intent.source else ()
     return {
         **_texts(request),
+        # Nodes before 0.3.0 skip fields that they do not know.
+        **({"signed_request": request.signed_request} if request.signed_request else {}),
         "certificates": [to_base64(certificate) for certificate in chain],
         "decrees": [{**_texts(decree), "certificate": _final(decree)} for decree in past],
     }

@@ -75,6 +75,7 @@ def represent(request: TssRequest) -> dict[str, Any]:
         "attempt": request.attempt,
         "approvals": _approvals(request),
         "replaces": request.replaces_id,
+        "external_id": request.external_id or None,
         "url": page_of(request),
     }
 

@@ -1,7 +1,11 @@
 """Errors that services raise; the API edge turns them into answers (docs/api.md)."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from enum import IntEnum
+
+from wire.fields import WireError
+from wire.given import MissingField
 
 
 class ErrorCode(IntEnum):
@@ -72,6 +76,17 @@ def missing(field: str) -> ServiceError:
 
 def invalid(field: str, message: str) -> ServiceError:
     return ServiceError(ErrorCode.INVALID, f"{field}: {message}", field)
+
+
+@contextmanager
+def as_api_errors() -> Iterator[None]:
+    """Turn a WireError about the client's input into ServiceError 2003 or 2006."""
+    try:
+        yield
+    except MissingField as error:
+        raise missing(error.field) from None
+    except WireError as error:
+        raise invalid(error.field, error.message) from None
 
 
 def not_found(what: str) -> ServiceError:

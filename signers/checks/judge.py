@@ -8,7 +8,7 @@ from mpc.certificate import Certificate
 from mpc.errors import InvalidParameters
 from mpc.session import SessionContext
 from mpc.signing import EARLY, SigningContext
-from signers.checks import chain, change, former_main, roster, votes
+from signers.checks import chain, change, former_main, requesters, roster, votes
 from signers.checks import intent as intents
 from signers.checks.chain import Proofs
 from signers.checks.decrees import apply_decrees
@@ -120,6 +120,7 @@ class Checks:
         What it proves on the way, certificates and decrees, the node keeps.
         """
         intent = intents.parse_intent(documents.intent)
+        requesters.check_signed_request(self._store, intent, documents.signed_request)
         intents.check_software(intent)
         intents.check_protocol(intent)
         intents.check_payloads(intent)
@@ -243,6 +244,7 @@ class Checks:
             if checked.rule is not None and not checked.rule.fits(wanted):
                 raise refusal([checked.rule], wanted)
             self._store.payments.add(checked.digest.hex(), checked.intent.vault_id, wanted.payments)
+            requesters.bind_external_id(self._store, checked.intent)
             self._store.slots.take(slots(checked.intent), checked.digest.hex())
 
     def session_context(self, checked: CheckedRequest, start: Start) -> SessionContext:
@@ -475,7 +477,8 @@ class Checks:
         digest = intent.digest().hex()
         own, now = self._store.requests.own_decision(digest, self._own_id), self._store.now()
         signed = partial(self._store.payments.of_the_day, intent.vault_id, now, digest)
-        return Wanted(intent, policy.book, now, own.time if own else 0, signed)
+        requester = partial(requesters.requester_of, self._store, digest)
+        return Wanted(intent, policy.book, now, own.time if own else 0, signed, requester)
 
     def is_due(self, record: RequestRecord, policy: Policy) -> bool:
         """Whether a request that these checks refused with a code of WAITING has waited long enough."""

@@ -13,12 +13,13 @@ from functools import cached_property
 from typing import Annotated
 
 from signers.checks.fees import DEFAULT_FEES, maximum_fee
+from signers.checks.requesters import Requester, api_keys
 from signers.checks.toml_file import Table, texts
 from signers.errors import Refusal, utc
 from signers.store.payments import DAY_MS, Payment
 from wire.amounts import Amounts, amounts, spoken, total, within
 from wire.book import EMPTY, Book, Payee
-from wire.effects.effect import NETWORK, UNLIMITED, Allow, Effect, OwnerChange, Pay
+from wire.effects.effect import NETWORK, UNLIMITED, Allow, Effect, OwnerChange, Pay, Text
 from wire.effects.words import is_clear
 from wire.fields import Fields, WireError
 from wire.intent import Intent
@@ -77,7 +78,8 @@ class Wanted:
     """What a request would have this node sign.
 
     book: of its vault; now: Unix milliseconds; decided: when this node approved it, 0 while it has not; day:
-    gives what this node signed of the vault in the 24 hours before, but for this request.
+    gives what this node signed of the vault in the 24 hours before, but for this request; requester: gives
+    the API client whose signature this node has verified.
     """
 
     intent: Intent
@@ -85,6 +87,7 @@ class Wanted:
     now: int = 0
     decided: int = 0
     day: Callable[[], Sequence[Payment]] = tuple
+    requester: Callable[[], Requester] = Requester
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
@@ -145,22 +148,32 @@ class Wanted:
 class Limits(Table):
     """to: names of payees in the vault's book; most: of one request; per_day: of all that this node signs of
     a vault in 24 hours. What an amount does not name may not be paid. fee: the maximum fee of one
-    transaction, for the coins in which it differs from DEFAULT_FEES. None: no such limit."""
+    transaction, for the coins in which it differs from DEFAULT_FEES. requesters: API public keys (R35).
+    texts_only: nothing but plain texts. None: no such limit."""
 
     to: Annotated[tuple[str, ...] | None, texts()] = None
     most: Annotated[Amounts | None, amounts(one_form=False)] = None
     per_day: Annotated[Amounts | None, amounts(one_form=False)] = None
     fee: Annotated[Amounts | None, amounts(one_form=False)] = None
     hours: Annotated[Hours | None, Form(_hours, str)] = None
+    requesters: Annotated[tuple[str, ...] | None, api_keys()] = None
+    texts_only: bool = False
 
     @property
     def limits(self) -> tuple[str, ...]:
         """The names of those that it has."""
-        return tuple(each.name for each in members(Limits) if getattr(self, each.name) is not None)
+        return tuple(each.name for each in members(Limits) if getattr(self, each.name) != each.default)
 
     @property
     def for_payments(self) -> bool:
         return (self.to, self.most, self.per_day) != (None,) * 3
+
+    @property
+    def for_any_requester(self) -> bool:
+        return self.requesters is None or ANYBODY in self.requesters
+
+    def accepts_requester(self, wanted: Wanted) -> bool:
+        return self.for_any_requester or wanted.requester().api_key in (self.requesters or ())
 
     @property
     def fee_limit(self) -> Amounts | None:
@@ -180,7 +193,10 @@ class Limits(Table):
 
     @property
     def in_words(self) -> str:
-        said = []
+        said = ["only plain texts"] if self.texts_only else []
+        if self.requesters is not None:
+            named = "any requester" if self.for_any_requester else f"API key {' or '.join(self.requesters)}"
+            said.append(f"requested by {named}")
         if self.to is not None:
             said.append(f"to {', '.join(self.to).replace(ANYBODY, 'anybody')}")
         if self.most is not None:
@@ -188,8 +204,8 @@ class Limits(Table):
         if self.per_day is not None:
             said.append(f"{spoken(self.per_day)} in 24 hours")
         if (fees := self.fee_limit) is not None:
-            named = {*(self.most or ()), *(self.per_day or ()), *(self.fee or ())}
-            shown = {symbol: fees[symbol] for symbol in fees if symbol in named} or fees
+            coins = {*(self.most or ()), *(self.per_day or ()), *(self.fee or ())}
+            shown = {symbol: fees[symbol] for symbol in fees if symbol in coins} or fees
             said.append(f"a fee of at most {spoken(shown, 'or')} in a transaction")
         if self.hours is not None:
             said.append(f"{self.hours} UTC")
@@ -208,6 +224,8 @@ class Limits(Table):
 
     def pays(self, wanted: Wanted) -> bool:
         """Whether it is nothing but payments, to these payees."""
+        if self.texts_only:
+            return all(isinstance(each, Text) for each in wanted.effects)
         if not self.for_payments:
             return True
         names = self.to if self.to is not None else (ANYBODY,)
@@ -245,6 +263,12 @@ class Limits(Table):
         if self.per_day is not None:
             return False  # it may be used up
         if self.for_payments and not other.for_payments:
+            return False
+        if self.texts_only and not other.texts_only:
+            return False
+        if not self.for_any_requester and (
+            other.for_any_requester or not {*(other.requesters or ())} <= {*(self.requesters or ())}
+        ):
             return False
         if self.fee_limit is not None and not self._allows_fees_of(other):
             return False
@@ -301,7 +325,13 @@ def _sum(payments: Iterable[Payment], book: Book) -> Amounts:
 
 def refusal(rules: Sequence[Limits], wanted: Wanted) -> Refusal:
     """Why none of these rules allows it; of code NOT_NOW where one will."""
-    paid, rules = wanted.paid, [each for each in rules if each.pays(wanted)]
+    paid, for_texts = wanted.paid, all(each.texts_only for each in rules)
+    rules = [each for each in rules if each.pays(wanted)]
+    if not rules and for_texts:
+        return _no_rule("anything but plain texts")
+    if rules and not any(each.accepts_requester(wanted) for each in rules):
+        return _no_rule(f"this request from its requester; this node has verified {wanted.requester()}")
+    rules = [each for each in rules if each.accepts_requester(wanted)]
     whom = _listed([f"{each.name} ({to})" if each else to for (_, to, _), each in wanted.payees.items()])
     if not rules and paid is None:
         return _no_rule("what is not only payments of money that the vault's book names")

@@ -3,8 +3,9 @@ happens.
 
 The file (signers/checks/policy.example.toml shows all of it):
 
-- `version`: 2. In files of version 1 rules have no limits on payments, and automatic ones sign also what
-  nobody can read, as they did when they were written.
+- `version`: 3. An automatic Sign rule needs `requesters`, and `per_day` or `texts_only`; a passkey rule must
+  name its recipients. Version 2 requires none of this. In files of version 1 rules have no limits on
+  payments, and automatic ones sign also what cannot be decoded, as they did when they were written.
 - `demo`: true lifts R11 for a first run on one machine; refused unless the coordinator's address is loopback.
 - `passkey_alone`: request types for which a passkey on the coordinator's page is enough by itself (R10);
   default none, and never Export.
@@ -23,18 +24,19 @@ The file (signers/checks/policy.example.toml shows all of it):
       may sign, default ["m"], all; `bare_digests`: true also signs digests and messages that hide one (R18),
       default false. What a caller tweaks needs the path "m", for a tweak leads from any key to
       any other;
-    - of Sign only, limits on payments (signers.checks.limits): `to`, `most`, `per_day`, `fee`, `hours`.
+    - of Sign only, limits on payments (signers.checks.limits): `to`, `most`, `per_day`, `fee`, `hours`,
+      `requesters`, `texts_only`.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from dataclasses import fields as members
 from itertools import product
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Self
 
 from signers.checks.conditions import Signing
 from signers.checks.fees import DEFAULT_FEES
-from signers.checks.limits import Limits, Wanted, refusal
+from signers.checks.limits import ANYBODY, Limits, Wanted, refusal
 from signers.checks.toml_file import Table, ids, parse, read_toml, tables, texts
 from signers.coordinator.transport import is_loopback
 from signers.errors import NodeError, Refusal
@@ -90,6 +92,7 @@ class Rule(Signing, Limits):
         """Whether its limits allow what it concerns, now."""
         return (
             self.pays(wanted)
+            and self.accepts_requester(wanted)
             and self.affords(wanted)
             and self.affords_fees(wanted)
             and self.opens_at(wanted) <= wanted.now
@@ -116,19 +119,54 @@ class Rule(Signing, Limits):
             raise WireError(fields.path(limits[0]), "unknown entry, but for Sign")
         if self.action == BY_PASSKEY and (self.types != (SIGN,) or self.to is None or self.most is None):
             raise WireError(fields.path("action"), f'"{BY_PASSKEY}" is for Sign alone, with `to` and `most`')
+        if self.texts_only and self.for_payments:
+            raise WireError(fields.path("texts_only"), "excludes `to`, `most` and `per_day`: write two rules")
+
+    def gaps(self) -> dict[str, str]:
+        """Return what version 3 does not accept in this rule: the entry, and the reason with its remedy."""
+        found = {}
+        if self.action == AUTO and SIGN in self.types:
+            if self.requesters is None:
+                found["requesters"] = (
+                    "is missing, so a compromised coordinator can ask for anything that this rule signs:"
+                    ' list the public keys of your API clients, or write ["*"] to accept that'
+                )
+            if self.per_day is None and not self.texts_only:
+                found["per_day"] = (
+                    "is missing, so payments and fees can be repeated until the vault is empty:"
+                    " set a daily limit, or `texts_only = true` for a rule that pays nothing"
+                )
+        if self.action == BY_PASSKEY and ANYBODY in (self.to or ()):
+            found["to"] = (
+                'has "*", so a compromised coordinator can show one recipient and have another paid:'
+                ' name the recipients, or use action = "ask"'
+            )
+        return found
 
 
 @dataclass(frozen=True)
 class Policy(Table):
     """The parsed file."""
 
-    LATEST = 2
+    LATEST = 3
 
-    version: Annotated[int, integer(low=1, high=2)] = 1
+    version: Annotated[int, integer(low=1, high=3)] = 1
     demo: bool = False
     passkey_alone: Annotated[tuple[str, ...], texts(_BY_PASSKEY)] = ()
     introductions: Annotated[tuple[str, ...], ids()] = ()
     rules: Annotated[tuple[Rule, ...], tables(Rule, "rule")] = ()
+
+    @classmethod
+    def from_fields(cls, fields: Fields) -> Self:
+        policy = super().from_fields(fields)
+        if policy.version < 3:
+            return policy
+        # With an explicit `fee`, a coin that has no default pays no fee until the rule names it.
+        rules = (
+            replace(rule, fee={}) if rule.fee is None and rule.fee_limit is not None else rule
+            for rule in policy.rules
+        )
+        return replace(policy, rules=tuple(rules))
 
     def lets_introduce(self, vault_id: str) -> bool:
         """Whether others may introduce nodes in this vault."""
@@ -141,6 +179,8 @@ class Policy(Table):
             lists = {"types": rule.types, "vaults": rule.vaults, "organisations": rule.organisations}
             if empty := next((name for name, values in lists.items() if not values), ""):
                 found[position] = f"`{empty}` is empty"
+            elif rule.requesters == () and rule.types == (SIGN,):
+                found[position] = "`requesters` is empty"
             elif own_organisation and not {"*", own_organisation} & {*rule.organisations}:
                 found[position] = f"this node is of organisation {own_organisation}"
             elif all(
@@ -206,7 +246,9 @@ class Policy(Table):
     def check(self, fields: Fields) -> None:
         for position, rule in enumerate(self.rules):
             if self.version == 1 and rule.limits:
-                raise WireError(f"rule[{position}].{rule.limits[0]}", "needs version = 2")
+                raise WireError(f"rule[{position}].{rule.limits[0]}", "needs version = 2 or 3")
+            if self.version >= 3 and (gap := next(iter(rule.gaps().items()), None)):
+                raise WireError(f"rule[{position}].{gap[0]}", gap[1])
 
 
 def _forbidden(intent: Intent) -> str:

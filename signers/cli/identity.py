@@ -1,20 +1,25 @@
 """The node itself: making, enrolling and running it."""
 
 import json
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
 import click
 
+from mpc.certificate import Certificate
 from signers import __version__
-from signers.checks.policy import AUTO, POLICY_FILE, load_policy
+from signers.checks.policy import AUTO, POLICY_FILE, Rule, load_policy
 from signers.cli.context import Context, pass_context
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError, plain, utc
 from signers.operate import run_node
+from signers.store.anchors import holders_of
 from signers.store.identity import Fingerprint
 from signers.store.store import Store, clock
 from signers.vault.node import create_node
+from wire.book import Book
+from wire.quorums import overlap_warning
 
 
 @click.command()
@@ -91,11 +96,13 @@ def policy(context: Context) -> None:
         idle = rules.idle(store.setting("organisation_id"))
         anchors = [each.anchor for each in store.anchors.all()]
         policies = {each.vault_id: store.requests.policy(each.policy_hash) for each in anchors}
+        overlaps = list(_overlap_warnings(store))
     known = {"*", *policies}
     if rules.version == 1 and rules.rules:
         click.echo(
             "WARNING: in a file with version = 1 no rule limits payments, and automatic ones sign also what"
-            " nobody can read. Write version = 2: its rules have `to`, `most`, `per_day` and `hours`."
+            " nobody can read. Write version = 3: its rules have `requesters`, `to`, `most`, `per_day`,"
+            " `fee` and `hours`."
         )
     if rules.demo:
         click.echo("DEMO POLICY: this node approves by itself what a person should approve (R11).")
@@ -111,8 +118,11 @@ def policy(context: Context) -> None:
         unknown = rule.unknown_in(books) if books and len(books) == len(governing) else ""
         if why := idle.get(position) or unknown:
             click.echo(f"  WARNING: it never fits: {why}")
-        if rule.action == AUTO and rule.for_payments and rule.most is None and rule.per_day is None:
-            click.echo("  WARNING: it limits no amount: set `per_day`, which also bounds repeated fees")
+        for warning in _left_open(rule, books):
+            click.echo(f"  WARNING: {warning}")
+        for vault, group, warning in () if rule.for_any_requester else overlaps:
+            if {"*", vault} & {*rule.vaults}:
+                click.echo(f"  WARNING: group {group} of vault {vault}: {warning}")
         for vault in sorted({*rule.vaults} - known):
             click.echo(f"  this node has no key of vault {vault}: is that its id?")
     if rules.passkey_alone:
@@ -123,6 +133,39 @@ def policy(context: Context) -> None:
             f"Holders of a vault's key may introduce others whom you have not pinned: vaults {where} (R5)."
         )
     click.echo("Everything else is refused (default deny).")
+
+
+def _left_open(rule: Rule, books: Iterable[Book]) -> Iterator[str]:
+    """Yield what the rule leaves to a compromised coordinator."""
+    for entry, gap in rule.gaps().items():
+        yield f"`{entry}` {gap}"
+    if not rule.pays_unattended:
+        return
+    if rule.action == AUTO and rule.requesters is not None and rule.for_any_requester:
+        yield "a compromised coordinator can ask for anything that this rule signs, every day"
+    if rule.fee_limit is None:
+        if not rule.texts_only:
+            yield "it limits no fee, and a fee alone can take everything"
+        return
+    named = {*(rule.most or ()), *(rule.per_day or ())}
+    for coin in sorted({coin for book in books for coin in book.coins(named)} - {*rule.fee_limit}):
+        effect = "all of its limit can be spent as a fee" if rule.fee is None else "no fee in it is allowed"
+        yield f"{coin} has no default fee limit, so {effect}: add {coin} to `fee`"
+
+
+def _overlap_warnings(store: Store) -> Iterator[tuple[str, str, str]]:
+    """Yield vault id, group id and warning for each group of this node whose quorums overlap too little."""
+    own = store.card()
+    kinds = {each.node_id: each.kind for each in store.pins.all()} | {own.node_id: own.kind}
+    for share in store.shares.active():
+        if share.role == "recovery":
+            continue
+        certificate = Certificate.parse(share.certificate)
+        holders = holders_of(certificate)
+        cards = {each: store.cards.newest(each) for each in holders}
+        services = sum((card.kind if card else kinds.get(each)) == "service" for each, card in cards.items())
+        if warning := overlap_warning(certificate.statement.context.threshold, len(holders), services):
+            yield share.vault_id, share.group_id, warning
 
 
 @click.group("clock")

@@ -20,6 +20,7 @@ from wire.node_request import MAX_PEERS
 from wire.passkey import PasskeyApproval
 from wire.policy import VaultPolicy
 from wire.record import Form, HexHash, Record, integer, several, text, texts
+from wire.signed_request import SignedRequest
 
 R = TypeVar("R", bound=Record)
 # A manifest of 100 holders has about 60 kB, and with four passkeys each ten times as much.
@@ -130,11 +131,13 @@ class DecreeDocuments(_Texts):
 class Documents(_Texts):
     """Everything that a node needs to judge a request.
 
-    certificates: encoded, for the walk to the anchor; decrees: the oldest first.
+    certificates: encoded, for the walk to the anchor; decrees: the oldest first; signed_request: the API
+    client's (wire.signed_request), "" for none.
     """
 
     certificates: _Certificates = ()
     decrees: Annotated[tuple[DecreeDocuments, ...], several(DecreeDocuments, _MAX_DECREES)] = ()
+    signed_request: Annotated[str, replace(text(max_length=SignedRequest.MAX_BYTES), sparse=True)] = ""
 
     def as_decree(self) -> DecreeDocuments:
         """The request alone, as others are shown it once it is over."""

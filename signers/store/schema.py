@@ -201,6 +201,18 @@ _BY_DELIVERY = (
     "CREATE INDEX evidence_by_delivery ON evidence (delivered)",
     "CREATE INDEX audit_words_by_delivery ON audit_words (delivered)",
 )
+# Who asked for a signature, and which payments were signed for each external id (signed_requests.py).
+_SIGNED_REQUESTS = (
+    """CREATE TABLE signed_requests (
+        digest TEXT PRIMARY KEY, message_hash TEXT NOT NULL UNIQUE, keep_until BIGINT NOT NULL,
+        problem TEXT NOT NULL, requester TEXT NOT NULL, external_id TEXT NOT NULL,
+        payments_hash TEXT NOT NULL, first_expired BIGINT NOT NULL)""",
+    "CREATE INDEX signed_requests_by_age ON signed_requests (keep_until)",
+    "CREATE INDEX signed_requests_with_problems ON signed_requests (digest) WHERE problem <> ''",
+    """CREATE TABLE external_ids (
+        requester TEXT NOT NULL, external_id TEXT NOT NULL, payments_hash TEXT NOT NULL,
+        request_id TEXT NOT NULL, PRIMARY KEY (requester, external_id))""",
+)
 STEPS = (
     Step("0.1.0", _RELEASED, only_adds=True),
     Step("0.2.0", (_HISTORY,), only_adds=True),
@@ -212,6 +224,7 @@ STEPS = (
     Step("0.2.0", (_INTRODUCTIONS,), only_adds=True),
     Step("0.2.0", _BY_DELIVERY, only_adds=True),
     Step("0.2.0", _PENDING_PAIRS, only_adds=True),
+    Step("0.3.0", _SIGNED_REQUESTS, only_adds=True),
 )
 
 # Which steps a database has had. only_adds: 1 or 0, for programs that do not know the step.

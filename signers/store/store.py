@@ -28,6 +28,7 @@ from signers.store.rows import insert, put, select
 from signers.store.sealing import KdfCost, Keyring
 from signers.store.sessions import Sessions
 from signers.store.shares import Shares
+from signers.store.signed_requests import SignedRequests
 from signers.store.slots import Slots
 from signers.store.statements import Statements
 from signers.store.told import Letters
@@ -79,6 +80,7 @@ class Store:
         self.slots = Slots(database)
         self.freezes = Freezes(database)
         self.payments = Payments(database)
+        self.signed_requests = SignedRequests(database)
         self.introductions = Introductions(database)
         self.unsent = Unsent(database)
         self._high_water = self._written = int(self.setting(HIGH_WATER) or 0)

@@ -44,11 +44,12 @@ def describe(
     own_id: str,
     replaced: Iterable[Intent] = (),
     introduced: Iterable[Introduction] = (),
+    requester: str = "",
 ) -> str:
     """What the request would do, for the person who decides.
 
-    replaced: what this node has signed before in its place; introduced: what others say of its holders.
-    Raises CanonicalError or WireError.
+    replaced: what this node has signed before in its place; introduced: what others say of its holders;
+    requester: whose signed request this node has verified. Raises CanonicalError or WireError.
     """
     request = ShownRequest.of(documents, pins, own_id, introduced)
     intent, said = request.intent, request.said
@@ -69,6 +70,7 @@ def describe(
         *_row("group", f"{intent.target.group_id}, {intent.target.role}, epoch {intent.target.epoch}"),
         *_row("protocol", f"{intent.protocol or 'none'}, software {intent.min_software} or newer"),
         *_said("asked by", f"{intent.requester.kind} {intent.requester.id}"),
+        *(_said("verified", requester) if requester and intent.sign else ()),
         *_said("says", intent.description or "(nothing)"),
         *_row("valid", f"{utc(intent.not_before)} to {utc(intent.expires)}"),
         "",

@@ -1,6 +1,7 @@
 """How a request stands on this node, in words for its operator: command line and page show the same."""
 
 from mpc.errors import MPCError
+from signers.checks.requesters import requester_of
 from signers.errors import plain, utc
 from signers.store.requests import ASK, NOTICE, REFUSED, RULE, RequestRecord
 from signers.store.store import Store
@@ -19,7 +20,10 @@ def in_words(store: Store, record: RequestRecord) -> str:
     pins, card = {each.node_id: each for each in store.pins.all()}, store.card()
     try:
         introduced = store.introductions.of(record.digest)
-        words = describe(record.documents(), pins, card.node_id, _replaced(store, record), introduced)
+        requester = str(requester_of(store, record.digest))
+        words = describe(
+            record.documents(), pins, card.node_id, _replaced(store, record), introduced, requester=requester
+        )
     except (CanonicalError, WireError, MPCError) as error:
         return plain(f"This request cannot be read: {record.code or error}: {record.message}")
     return "\n".join([words, *_passkey(store, record)])

@@ -9,7 +9,7 @@ from dashboard import survival
 from dashboard.selectors import groups_of
 from tests.dashboard.test_pages import read
 from tests.tss.nodes import Site
-from vaults.models import Group
+from vaults.models import Group, Node, NodeKind
 
 
 @pytest.fixture
@@ -74,3 +74,13 @@ def test_the_vault_page_answers_what_if(keyed: Site, groups: list[Group], ann: B
     erin = next(each for each in keyed.others if each.name == "Erin").node_id
     page = read(ann, "vault", str(keyed.vault.id), query=f"{query}&gone={c}&gone={erin}")
     assert "the key is lost unless holders come back" in page
+
+
+def test_r35_the_vault_page_warns_of_quorums_that_share_only_a_service_signer(
+    keyed: Site, ann: Browser
+) -> None:
+    assert "external_id" not in read(ann, "vault", str(keyed.vault.id))
+    Node.objects.filter(pk=keyed.signers[0].node_id).update(
+        kind=NodeKind.SERVICE, organisation=None, owner=None
+    )
+    assert "no node but service signers in common" in read(ann, "vault", str(keyed.vault.id))

@@ -126,6 +126,7 @@ class Request:
     refusals: dict[str, tuple[str, str]] = field(default_factory=dict)
     state: str = OPEN
     ceremonies: list[Ceremony] = field(default_factory=list)
+    signed_request: str = ""
 
     @property
     def digest(self) -> str:
@@ -369,6 +370,7 @@ class Mailbox:
             "decisions": request.shown_decisions(),
             "certificates": proofs,
             "decrees": self.decrees,
+            **({"signed_request": request.signed_request} if request.signed_request else {}),
         }
 
     def shown(self, request: Request) -> Documents:

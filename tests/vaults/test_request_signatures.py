@@ -10,7 +10,7 @@ from audit.models import AuditRow
 from tests.vaults.client import Client, SignedCall, double_sha256, now_ms, send
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services
-from vaults.api.signatures import SignedParts, verify
+from vaults.api.signatures import SignedParts, signed_message
 from vaults.models import ApiKey, SignedRequest
 from vaults.scopes import ALL_SCOPES
 
@@ -57,19 +57,19 @@ INFO = "/developers/api_key_info"
 )
 def test_worked_example_ed25519(parts: SignedParts, digest: str, signature: str) -> None:
     assert [double_sha256(text).hex() for text in parts.candidates()] == [digest]
-    assert verify(bytes.fromhex(KEY), bytes.fromhex(signature), parts)
+    assert signed_message(bytes.fromhex(KEY), bytes.fromhex(signature), parts)
     for position in range(0, 128, 16):
         flipped = f"{int(signature[position], 16) ^ 1:x}"
         bad = signature[:position] + flipped + signature[position + 1 :]
-        assert not verify(bytes.fromhex(KEY), bytes.fromhex(bad), parts)
+        assert not signed_message(bytes.fromhex(KEY), bytes.fromhex(bad), parts)
 
 
 def test_worked_example_secp256k1() -> None:
     private = PrivateKey(bytes.fromhex(SEED))
     assert private.public_key.format().hex() == SECP256K1_KEY
     signature = private.sign(bytes.fromhex(GET_DIGEST), hasher=None)
-    assert verify(bytes.fromhex(SECP256K1_KEY), signature, GET)
-    assert not verify(bytes.fromhex(SECP256K1_KEY), signature, POST)
+    assert signed_message(bytes.fromhex(SECP256K1_KEY), signature, GET)
+    assert not signed_message(bytes.fromhex(SECP256K1_KEY), signature, POST)
 
 
 def test_secp256k1_signature_has_one_form_only() -> None:
@@ -80,8 +80,8 @@ def test_secp256k1_signature_has_one_form_only() -> None:
     high = (order - s).to_bytes(33, "big")  # the leading zero keeps the number positive
     body = signature[2 : 4 + r_length] + b"\x02\x21" + high
     malleated = b"\x30" + bytes([len(body)]) + body
-    assert not verify(bytes.fromhex(SECP256K1_KEY), malleated, GET)
-    assert not verify(bytes.fromhex(SECP256K1_KEY), signature + b"\x00", GET)
+    assert not signed_message(bytes.fromhex(SECP256K1_KEY), malleated, GET)
+    assert not signed_message(bytes.fromhex(SECP256K1_KEY), signature + b"\x00", GET)
 
 
 def test_both_curves_call(tenant: Tenant, other: Tenant) -> None:

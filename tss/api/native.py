@@ -7,7 +7,6 @@ from typing import Annotated, Any
 from runtime.prepared import Question, ahead
 from tss import selectors, services
 from tss.api import filters
-from tss.api.batches import asked_batch
 from tss.api.schemas import LIST
 from tss.api.transfers import AskedImport
 from tss.api.views import description_of
@@ -19,14 +18,19 @@ from tss.reading import dossier, explain, timeline
 from tss.representation import represent
 from tss.requests.lifecycle import end_key
 from vaults.api.base import ApiView, Call
+from vaults.api.body import Body
 from vaults.api.operations import UUID, Operation, Parameter, ref
 from vaults.api.pagination import page
 from vaults.api.views import vault_of
+from vaults.errors import as_api_errors
 from vaults.selectors import get_vault, vault_questions
 from vaults.services import HolderChoice
 from wire import lasting
+from wire.asked_batch import read_batch
+from wire.batch import Batch
 from wire.manifest import MAX_PARTICIPANTS
 from wire.record import Record, text
+from wire.signed_request import read_external_id
 from wire.transfer import Recipient
 
 _READ = "mpc_key_group.read"
@@ -69,6 +73,7 @@ class VaultRequests(ApiView):
         body = call.body()
         holders = body.parts("holders", _Holder, max_length=MAX_PARTICIPANTS)
         brought = body.part("import", AskedImport)
+        external_id = _external_id(body)
         wish = Wish(
             actor=call.actor,
             vault=vault,
@@ -82,15 +87,26 @@ class VaultRequests(ApiView):
             threshold=body.optional_integer("threshold"),
             policy=body.document("policy"),
             original_main=body.optional_text("original_main"),
-            batch=asked_batch(body),
+            batch=_batch(body),
             recipient=body.part("export", Recipient),
             brought=brought.brought() if brought else None,
+            external_id=external_id,
+            signed_call=call.credential.call if external_id else None,
             names=NATIVE,
         )
         request = services.create_request(wish, savepoint=False)
         call.listen(end_key(request.pk))
         _wait(call, request.pk)
         return _noted(request)
+
+
+def _batch(body: Body) -> Batch | None:
+    with as_api_errors():
+        return read_batch(body.take("sign")) if body.has("sign") else None
+
+
+def _external_id(body: Body) -> str:
+    return read_external_id(body) if body.has("external_id") else ""
 
 
 class AllRequests(ApiView):
@@ -230,12 +246,15 @@ class Replace(ApiView):
     )
     def answer_post(self, call: Call, **ids: str) -> Any:
         body = call.body()
+        external_id = _external_id(body)
         replacement = services.replace_request(
             actor=call.actor,
             request=_request(call, ids),
             call_off=body.boolean("call_off"),
             rise=body.optional_integer("rise"),
             description=description_of(body),
+            external_id=external_id,
+            signed_call=call.credential.call if external_id else None,
         )
         return represent(replacement)
 

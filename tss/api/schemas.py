@@ -4,7 +4,6 @@ from mpc.message_hash import MESSAGE_HASHES
 from mpc.signing import MAX_ITEMS, MAX_TWEAKS
 from tss.api.filters import DIRECTIONS, MAX_TEXT, MIN_TEXT, SORT_BY, STATUSES, TIMES
 from tss.models import COMPATIBLE_TYPES, Decision, EvidenceKind, RequestType, SignedBy, State
-from tss.services.replacing import LEAST_RISE, MAX_RISE
 from vaults.api.operations import (
     BOOLEAN,
     COUNT,
@@ -27,12 +26,19 @@ from vaults.api.operations import (
 from vaults.api.schemas import PAGE, PARTICIPANTS, POLICY_CHANGES, membership
 from vaults.api.times import MAX_TIMESTAMP
 from wire.batch import KINDS, PROTOCOLS
+from wire.fee_bump import LEAST_RISE, MAX_RISE
 from wire.intent import CURVES
 from wire.manifest import MAX_PARTICIPANTS
+from wire.signed_request import MAX_EXTERNAL_ID
 
 _STATUS, _STATE, _TYPE = choice(*STATUSES), choice(*State.values), choice(*RequestType.values)
 _REQUEST_ID: Schema = {"type": "string", "maxLength": 32}
 _DESCRIPTION: Schema = {"type": "string", "maxLength": 1000}
+_EXTERNAL_ID: Schema = {
+    "type": "string",
+    "pattern": f"^[ -~]{{1,{MAX_EXTERNAL_ID}}}$",
+    "description": "Your name for the payment; nodes whose rules list `requesters` sign it once",
+}
 _NODE_IDS = array(NODE_ID)
 _HEX: Schema = {"type": "string", "pattern": "^([0-9a-f]{2})*$"}
 _DATA: Schema = {"type": "string", "description": "Hex; a PSBT also in Base64, typed data as JSON"}
@@ -125,6 +131,7 @@ SCHEMAS: dict[str, Schema] = {
             "attempt": COUNT,
             "approvals": answer_object(_APPROVALS),
             "replaces": nullable(_REQUEST_ID),
+            "external_id": nullable(_EXTERNAL_ID),
             "url": {"type": "string", "format": "uri", "description": "Its page, for people"},
         },
         # Of a Sign request that is made, or asked for by its id, which alone has the last two.
@@ -209,6 +216,7 @@ SCHEMAS: dict[str, Schema] = {
             "sign": {"anyOf": [ref("Batch"), ref("Payloads")]},
             "export": ref("Recipient"),
             "import": ref("BroughtKeys"),
+            "external_id": _EXTERNAL_ID,
         },
     ),
     "Replacement": body_object(
@@ -216,6 +224,7 @@ SCHEMAS: dict[str, Schema] = {
         {
             "call_off": BOOLEAN,
             "rise": {"type": "integer", "minimum": LEAST_RISE, "maximum": MAX_RISE},
+            "external_id": _EXTERNAL_ID,
             "description": _DESCRIPTION,
         },
     ),

@@ -1,26 +1,20 @@
 """The request that signs with the shares that a group holds, and makes none (R8, R18, R27)."""
 
 import uuid
-from collections.abc import Iterable
-from dataclasses import replace
 
 from mpc.errors import InvalidParameters
 from mpc.schemes import check_item
-from mpc.xpub import ExtendedPublicKey
 from runtime.prepared import Prepared, Question, ahead
 from tss.builders.draft import Draft, HeldSet
 from tss.builders.rosters import seats_of
 from tss.builders.sources import chosen, expected_keys, held_by, questions
 from tss.builders.wish import Wish
 from tss.documents import certificate_in
-from vaults.errors import invalid, missing, wrong_state
+from vaults.errors import as_api_errors, invalid, missing, wrong_state
 from vaults.models import Group, GroupStatus, GroupType
-from wire.batch import ECDSA, PSBT, Batch
-from wire.bitcoin.asking import scheme_for, with_paths
-from wire.effects.effect import Unreadable
-from wire.fields import WireError
-from wire.intent import ExpectedKey
-from wire.payloads import completed, read
+from wire.asked_batch import resolved, root_of
+from wire.batch import Batch
+from wire.payloads import read
 from wire.session import items_of
 
 _SIGNING = Prepared(
@@ -59,54 +53,18 @@ def sign(wish: Wish) -> Draft:
 def _draft(wish: Wish, asked: Batch, group: Group) -> Draft:
     held = held_by(group, wish.names.target)
     expected = expected_keys(held)
-    batch = _described(asked, expected)
-    batch = _completed(batch, _root(expected, batch))
+    with as_api_errors():
+        batch = resolved(asked, expected)
     _check_items(held, batch)
     return Draft(
         target=group,
         manifest=held.manifest,
         seats=seats_of(group),
         held=held,
-        source=chosen(held, wish, read(batch, _root(expected, batch))),
+        source=chosen(held, wish, read(batch, root_of(expected, batch))),
         expected=expected,
         batch=batch,
     )
-
-
-def _root(expected: Iterable[ExpectedKey], batch: Batch) -> ExtendedPublicKey:
-    """That which signs it. Raises ServiceError 2006."""
-    root = next((key.extended(batch.rule) for key in expected if key.curve == batch.curve), None)
-    if root is None:
-        raise invalid("sign.scheme", f"the vault has no {batch.curve} key")
-    return root
-
-
-def _described(batch: Batch, expected: Iterable[ExpectedKey]) -> Batch:
-    """With what a PSBT may leave out: where the vault's keys are, and the scheme, the first one's for all.
-
-    Raises ServiceError 2006.
-    """
-    scheme, payloads = batch.scheme, [*batch.payloads]
-    for at, payload in enumerate(payloads):
-        if payload.kind != PSBT:
-            continue
-        root = _root(expected, replace(batch, scheme=ECDSA))
-        try:
-            payloads[at] = replace(payload, data=with_paths(payload.data, root))
-            scheme = scheme or scheme_for(payloads[at].data, root)
-        except Unreadable as error:
-            raise invalid(f"sign.payloads[{at}].data", str(error)) from None
-    return replace(batch, scheme=scheme, payloads=tuple(payloads))
-
-
-def _completed(batch: Batch, root: ExtendedPublicKey) -> Batch:
-    """With what its payloads give for this vault's key. Raises ServiceError 2006."""
-    if not batch.payloads:
-        return batch
-    try:
-        return Batch.from_json(completed(batch, root).to_json())
-    except WireError as error:
-        raise invalid(f"sign.{error.field}", error.message) from None
 
 
 def _check_items(held: HeldSet, batch: Batch) -> None:

@@ -15,6 +15,7 @@ from wire.batch import Batch
 from wire.canonical import Json
 from wire.intent import ExpectedKey
 from wire.policy import VaultPolicy
+from wire.signed_request import SignedCall
 from wire.transfer import Importer, Recipient
 
 
@@ -56,7 +57,8 @@ class Wish:
     source_node_ids: None leaves the choice of source holders to us; holders, threshold: of a Reshare; policy:
     what a PolicyChange would change; original_main: of a RoleChange; batch: what a Sign signs, without items
     where payloads say them, and without scheme where these are PSBTs; recipient: of an Export; brought: by an
-    Import; replaces: whose payments a Sign takes the place of.
+    Import; replaces: whose payments a Sign takes the place of; signed_call: the API request that asks for it,
+    if its body has an external_id (R35).
     """
 
     actor: Actor
@@ -75,6 +77,8 @@ class Wish:
     recipient: Recipient | None = None
     brought: Brought | None = None
     replaces: TssRequest | None = None
+    external_id: str = ""
+    signed_call: SignedCall | None = None
     names: FieldNames = COMPATIBLE
 
     @property

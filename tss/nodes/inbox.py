@@ -336,8 +336,13 @@ def _freezes(node: Node, news: News) -> None:
 
 
 def _size(shown: dict[str, Any]) -> int:
-    """Roughly, in bytes: certificates and rosters are what can be large."""
-    texts = (shown["manifest"], shown["source_manifest"], *shown["certificates"])
+    """Roughly, in bytes: certificates, rosters and signed requests are what can be large."""
+    texts = (
+        shown["manifest"],
+        shown["source_manifest"],
+        shown.get("signed_request", ""),
+        *shown["certificates"],
+    )
     return sum(map(len, texts)) + sum(len(decree["manifest"]) for decree in shown["decrees"])
 
 

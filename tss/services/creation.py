@@ -29,6 +29,7 @@ from tss.requests.approvals import know_approvals, know_voters, voters_of
 from tss.requests.lifecycle import add, changes, opened
 from tss.requests.obstacles import obstacle
 from tss.selectors import count_scope
+from tss.services.signed_requests import signed_request_of
 from tss.votes import least_voters
 from vaults import counts
 from vaults import services as vaults
@@ -230,6 +231,8 @@ def _build(wish: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         description=wish.description,
         requester_member=wish.actor.member,
         replaces=wish.replaces,
+        external_id=wish.external_id,
+        signed_request=signed_request_of(wish),
         intent=encoded.decode(),
         digest=intent_digest(encoded).hex(),
         manifest=draft.manifest.encode().decode(),

@@ -7,7 +7,7 @@ against the key that the caller names, the key is looked up, and only then the c
 import ipaddress
 import re
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from hashlib import sha256
 
 from django.conf import settings
@@ -19,9 +19,10 @@ from rest_framework.request import Request
 from runtime.prepared import Prepared, Question
 from vaults.actors import Actor
 from vaults.api import denials
-from vaults.api.signatures import SignedParts, verify
+from vaults.api.signatures import SignedParts, signed_message
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import ApiKey
+from wire.signed_request import SignedCall
 
 KEY_HEADER = "BIZ-API-KEY"
 NONCE_HEADER = "BIZ-API-NONCE"
@@ -40,10 +41,14 @@ _KNOWN = Prepared(
 
 @dataclass(frozen=True)
 class Credential:
-    """The key that signed the call, and a name for its one signature: equal for every exact repeat."""
+    """The key that signed the call, and a name for its one signature: equal for every exact repeat.
+
+    call: the signed bytes and the signature, which nodes verify again (R35).
+    """
 
     api_key: ApiKey
     signature_hash: str
+    call: SignedCall = field(repr=False)
 
 
 class SignedRequestAuthentication(BaseAuthentication):
@@ -75,7 +80,8 @@ def authenticate(request: ASGIRequest) -> Credential:
         raise _bad_signature(f"{SIGNATURE_HEADER} must be a signature in hex")
     signature = bytes.fromhex(signature_text)
     parts = _signed_parts(request, nonce)
-    genuine = not parts.ambiguous() and verify(bytes.fromhex(key), signature, parts)
+    message = b"" if parts.ambiguous() else signed_message(bytes.fromhex(key), signature, parts)
+    genuine = bool(message)
     api_key = next(iter(_KNOWN(public_key=key)), None)
     try:
         _check(request, genuine, nonce, api_key)
@@ -85,7 +91,7 @@ def authenticate(request: ASGIRequest) -> Credential:
         raise
     if api_key is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")
-    return Credential(api_key, sha256(signature).hexdigest())
+    return Credential(api_key, sha256(signature).hexdigest(), SignedCall(message, signature))
 
 
 def question(api_key: ApiKey) -> Question:

@@ -4,32 +4,15 @@ Fields that nobody reads are ignored, because SDKs may send what we do not know;
 Not so inside the objects of native calls: there a misspelt field would change what is asked for.
 """
 
-from collections.abc import Mapping
 from typing import Any, TypeVar
 
-from vaults.errors import ErrorCode, ServiceError, invalid, missing
+from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid, missing
 from wire.canonical import MAX_SAFE_INTEGER, Json
-from wire.fields import Fields, WireError
+from wire.fields import Fields
+from wire.given import GivenFields
 from wire.record import Record
 
 R = TypeVar("R", bound=Record)
-
-
-class _Part(Fields):
-    """An object that a Record reads. null counts as absent here too."""
-
-    error = staticmethod(invalid)
-
-    def __init__(self, value: Json, path: str) -> None:
-        given = isinstance(value, Mapping)
-        super().__init__(
-            {name: each for name, each in value.items() if each is not None} if given else value, path
-        )
-
-    def take(self, name: str) -> Json:
-        if not self.has(name):
-            raise missing(self.path(name))
-        return super().take(name)
 
 
 class Body(Fields):
@@ -93,13 +76,13 @@ class Body(Fields):
 
     def part(self, name: str, form: type[R]) -> R | None:
         """An object inside that has the form's fields and no others, None where absent."""
-        return _read(form, _Part(self._left[name], self.path(name))) if self.has(name) else None
+        return _read(form, self._left[name], self.path(name)) if self.has(name) else None
 
     def parts(self, name: str, form: type[R], *, max_length: int) -> tuple[R, ...]:
         """A list of such objects, empty where absent."""
         entries = self.list(name, max_length=max_length) if self.has(name) else ()
         path = self.path(name)
-        return tuple(_read(form, _Part(entry, f"{path}[{i}]")) for i, entry in enumerate(entries))
+        return tuple(_read(form, entry, f"{path}[{i}]") for i, entry in enumerate(entries))
 
     def document(self, name: str) -> dict[str, Any] | None:
         """An object for a parser of its own, None where absent."""
@@ -111,8 +94,6 @@ class Body(Fields):
         return dict(self._left)
 
 
-def _read(form: type[R], part: _Part) -> R:
-    try:
-        return form.from_fields(part)
-    except WireError as error:
-        raise invalid(error.field, error.message) from None
+def _read(form: type[R], value: Json, path: str) -> R:
+    with as_api_errors():
+        return form.from_fields(GivenFields(value, path))

@@ -2,16 +2,13 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from hashlib import sha256
 
-from coincurve import PublicKey
-from coincurve.ecdsa import cdata_to_der, der_to_cdata
-from nacl.exceptions import BadSignatureError
-from nacl.signing import SigningKey, VerifyKey
+from nacl.signing import SigningKey
+
+from wire.api_signature import double_sha256, is_signed_by
 
 # Signed by the SDK as an empty body: a request whose optional fields are all unset.
 _EMPTY_OBJECT = b"{}"
-_MAX_DER = 72
 
 
 @dataclass(frozen=True)
@@ -40,39 +37,11 @@ class SignedParts:
         return b"|" in self.raw_path or b"|" in self.query or "|" in self.path
 
 
-def double_sha256(data: bytes) -> bytes:
-    """SHA-256 of SHA-256, 32 bytes."""
-    return sha256(sha256(data).digest()).digest()
-
-
 def sign_answer(key: SigningKey, body: bytes, timestamp: str) -> str:
     """Hex of the Ed25519 signature of double_sha256(body "|" timestamp); timestamp: Unix milliseconds."""
     return key.sign(double_sha256(body + b"|" + timestamp.encode())).signature.hex()
 
 
-def verify(public_key: bytes, signature: bytes, parts: SignedParts) -> bool:
-    """Whether the key (32 bytes Ed25519, 33 bytes SECP256K1) signed the request; bad bytes never raise."""
-    check = _ed25519 if len(public_key) == 32 else _secp256k1
-    return any(check(public_key, signature, double_sha256(text)) for text in parts.candidates())
-
-
-def _ed25519(public_key: bytes, signature: bytes, digest: bytes) -> bool:
-    if len(signature) != 64:
-        return False
-    try:
-        VerifyKey(public_key).verify(digest, signature)
-    except BadSignatureError:
-        return False
-    return True
-
-
-def _secp256k1(public_key: bytes, signature: bytes, digest: bytes) -> bool:
-    """DER, low s. One signature has one encoding, or a replay could pass for a new request."""
-    if not 8 <= len(signature) <= _MAX_DER:
-        return False
-    try:
-        if cdata_to_der(der_to_cdata(signature)) != signature:
-            return False
-        return PublicKey(public_key).verify(signature, digest, hasher=None)
-    except ValueError:
-        return False
+def signed_message(public_key: bytes, signature: bytes, parts: SignedParts) -> bytes:
+    """Return the bytes of the request that the key signed, or b"" if it signed none. Never raises."""
+    return next((text for text in parts.candidates() if is_signed_by(public_key, signature, text)), b"")

@@ -1,0 +1,108 @@
+"""The requester of a signature, as far as this node can verify it (R35).
+
+A request without a valid signed request is not refused for that, because the coordinator could as well have
+left the signed request out. It has no verified requester, and so fits only rules for any requester.
+"""
+
+import re
+from dataclasses import dataclass
+
+from signers.checks.toml_file import texts
+from signers.errors import plain
+from signers.store.signed_requests import SignedRequestRecord
+from signers.store.store import Store
+from wire.fields import Fields, WireError
+from wire.intent import MAX_LIFETIME_MS, Intent
+from wire.record import Form
+from wire.signed_request import MAX_CREATION_DELAY_MS, verify
+
+_API_KEY = re.compile(r"[0-9a-f]{64}|0[23][0-9a-f]{64}")
+_MAX_PROBLEM = 300
+
+
+@dataclass(frozen=True)
+class Requester:
+    """An API public key in hex with the request's external id, or else the reason why there is none."""
+
+    api_key: str = ""
+    external_id: str = ""
+    problem: str = "it came without an API client's signed request that has an `external_id`"
+
+    def __str__(self) -> str:
+        if self.api_key:
+            return f"API key {self.api_key}, external_id {self.external_id}"
+        return f"no requester: {self.problem}"
+
+
+def api_keys() -> Form:
+    """Return the form of a list of API public keys in any letter case; "*" stands for any requester."""
+
+    def read(fields: Fields, name: str) -> tuple[str, ...]:
+        keys = tuple(each.strip().lower().removeprefix("0x") for each in texts().read(fields, name))
+        for position, key in enumerate(keys):
+            if key != "*" and not _API_KEY.fullmatch(key):
+                # The value is not repeated: it could be a secret key that was pasted by mistake.
+                raise WireError(
+                    f"{fields.path(name)}[{position}]",
+                    'must be "*" or the public key of an API key, which has 64 or 66 hex digits',
+                )
+        return keys
+
+    return Form(read, list)
+
+
+def check_signed_request(store: Store, intent: Intent, text: str) -> None:
+    """Verify the signed request that came with an intent, and store the result. The first valid one stays."""
+    if not text:
+        return
+    digest, now = intent.digest().hex(), store.now()
+    known = store.signed_requests.get(digest)
+    if known is not None and not known.problem:
+        return
+    try:
+        verified = verify(text, intent)
+    except WireError as error:
+        problem = plain(f"the signed request is not valid for this intent: {error}", _MAX_PROBLEM)
+    else:
+        record = SignedRequestRecord(
+            digest=digest,
+            message_hash=verified.message_hash,
+            keep_until=verified.signed_at + MAX_CREATION_DELAY_MS + MAX_LIFETIME_MS,
+            requester=verified.requester,
+            external_id=verified.external_id,
+            payments_hash=verified.payments_hash,
+            first_expired=int(
+                verified.signed_at - verified.first_signed_at > intent.expires - intent.not_before
+            ),
+        )
+        if store.signed_requests.add(record, now):
+            return
+        # Otherwise the coordinator could undo a rejection or a cancellation with a copy of the intent.
+        problem = "the signed request was already used for another intent"
+    if known is None or known.problem != problem:
+        store.signed_requests.add(SignedRequestRecord(digest, digest, now + MAX_LIFETIME_MS, problem), now)
+
+
+def requester_of(store: Store, digest: str) -> Requester:
+    """Return the verified requester, unless this node has signed other payments for the same external id."""
+    record = store.signed_requests.get(digest)
+    if record is None:
+        return Requester()
+    if record.problem:
+        return Requester(problem=record.problem)
+    bound = store.signed_requests.binding(record)
+    if bound is None and record.first_expired:
+        return Requester(problem="it replaces a request that has expired, and that this node did not sign")
+    if bound is not None and bound.payments_hash != record.payments_hash:
+        return Requester(
+            problem=f"this node already signed other payments or nonces for the same `external_id`, in"
+            f" request {bound.request_id}; check on the chain whether that request was paid"
+        )
+    return Requester(record.requester, record.external_id, "")
+
+
+def bind_external_id(store: Store, intent: Intent) -> None:
+    """Bind the request's external id to its payments, before the first signature share leaves the node."""
+    record = store.signed_requests.get(intent.digest().hex())
+    if record is not None and not record.problem:
+        store.signed_requests.bind(record, intent.request_id)

@@ -1,0 +1,71 @@
+"""The API clients' signed requests that this node has checked, and the external ids it signed for (R35)."""
+
+from dataclasses import dataclass
+
+from signers.store.database import Database
+from signers.store.rows import insert, select
+
+
+@dataclass(frozen=True)
+class SignedRequestRecord:
+    """The result of checking the signed request that came with the intent of this digest.
+
+    problem: why it proves nothing, and then the fields after it are empty; message_hash: unique, so that one
+    signed request stands behind one intent; first_expired: 1 for a replacement of a request that had expired.
+    """
+
+    digest: str
+    message_hash: str
+    keep_until: int
+    problem: str = ""
+    requester: str = ""
+    external_id: str = ""
+    payments_hash: str = ""
+    first_expired: int = 0
+
+
+@dataclass(frozen=True)
+class Binding:
+    """The payments that this node signed for an external id, and the request in which it first did."""
+
+    payments_hash: str
+    request_id: str
+
+
+class SignedRequests:
+    """The signed requests and bindings of one node."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    def get(self, digest: str) -> SignedRequestRecord | None:
+        found = select(self._database, SignedRequestRecord, "signed_requests WHERE digest = ?", digest)
+        return next(iter(found), None)
+
+    def add(self, record: SignedRequestRecord, now: int) -> bool:
+        """Store a result in place of an earlier problem. Return False if its digest or message is taken."""
+        with self._database.transaction():
+            self._database.execute("DELETE FROM signed_requests WHERE keep_until < ?", (now,))
+            sql = "DELETE FROM signed_requests WHERE digest = ? AND problem <> ''"
+            self._database.execute(sql, (record.digest,))
+            if record.problem:
+                # Anybody can make up a bad signature, so these rows must not outnumber the requests.
+                self._database.execute(
+                    """DELETE FROM signed_requests WHERE problem <> ''
+                    AND NOT EXISTS (SELECT 1 FROM requests WHERE requests.digest = signed_requests.digest)"""
+                )
+            return insert(self._database, "signed_requests", vars(record), once=True)
+
+    def binding(self, record: SignedRequestRecord) -> Binding | None:
+        source = "external_ids WHERE requester = ? AND external_id = ?"
+        return next(iter(select(self._database, Binding, source, record.requester, record.external_id)), None)
+
+    def bind(self, record: SignedRequestRecord, request_id: str) -> None:
+        """Bind the external id for good, unless it is bound already."""
+        row = {
+            "requester": record.requester,
+            "external_id": record.external_id,
+            "payments_hash": record.payments_hash,
+            "request_id": request_id,
+        }
+        insert(self._database, "external_ids", row, once=True)

@@ -1,0 +1,238 @@
+"""Rules that name their requesters, on real nodes, and version 3 of policy.toml (R35)."""
+
+import re
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from signers.checks import policy
+from signers.checks.policy import parse_policy
+from signers.errors import NodeError
+from signers.vault import standing
+from tests.signers.mailbox import SUCCEEDED
+from tests.signers.test_cli import ok
+from tests.signers.test_fees import with_fee
+from tests.signers.test_limits import ETH, URL, code, rules, signing, verdict
+from tests.signers.test_passkeys import kept
+from tests.signers.test_signing import settle
+from tests.signers.world import now_ms
+from tests.wire.builders import intent
+from tests.wire.payments import PAYEE, tokens, transaction
+from tests.wire.signed_requests import ApiClient, evm_body, forwarded
+from wire.book import Book, Token
+from wire.fee_bump import replacing_batch
+from wire.intent import Requester
+
+CLIENT, DAY = ApiClient(), 24 * 3600 * 1000
+RULE = '[[rule]]\ntypes = ["Sign"]\nvaults = ["*"]\n'
+AUTO = (
+    f'version = 3\n{RULE}requesters = ["{CLIENT.key.upper()}"]\nper_day = {{ ETH = "9" }}\naction = "auto"\n'
+)
+FIRST, SECOND = (transaction(PAYEE, value=ETH, nonce=nonce) for nonce in (1, 2))
+DAILY = {"requesters": ["*"], "per_day": {"ETH": "1"}}
+
+
+@pytest.fixture
+def vault(keyed):
+    for name in "abc":
+        (keyed.state(name) / "policy.toml").write_text(AUTO)
+    return keyed
+
+
+def unsigned(world, batch, client=CLIENT, **changes):
+    fields = {"requester": Requester("robot", "1", client.key), "description": "", "overlap_accepted": False}
+    return world.ask.sign(batch, **fields | changes)
+
+
+def asked(world, message, client=CLIENT, age=0, **fields):
+    request = unsigned(world, signing(message), client)
+    path = f"/vaults/{request.intent.vault_id}/requests"
+    # Two equal bodies within one millisecond would be one signed request.
+    body = evm_body(message, **fields, padding=request.digest)
+    request.calls = [client.call(path, body, now_ms() - age)]
+    request.signed_request = forwarded(*request.calls)
+    return request
+
+
+def replaced(world, request, *, call_off=False):
+    later = unsigned(world, replacing_batch(request.intent, None, call_off=call_off))
+    body = {"external_id": "inv-17", "call_off": call_off}
+    later.calls = [
+        *request.calls,
+        CLIENT.call(f"/requests/{request.intent.request_id}/replace", body, now_ms()),
+    ]
+    later.signed_request = forwarded(*later.calls)
+    return later
+
+
+def refusal(world, request):
+    world.sync("a")
+    assert code(world, request) == "no_rule"
+    return kept(world, request).message
+
+
+def test_r35_a_rule_with_requesters_approves_only_what_they_signed(vault):
+    assert "without an API client's signed request" in refusal(vault, unsigned(vault, signing(FIRST)))
+    assert f"API key {ApiClient(2).key}" in refusal(vault, asked(vault, FIRST, ApiClient(2)))
+    assert "external_id: is required" in refusal(vault, asked(vault, FIRST, external_id=None))
+    assert "had expired" in refusal(vault, asked(vault, FIRST, age=DAY))
+    good = asked(vault, FIRST)
+    swapped = unsigned(vault, signing(SECOND))
+    swapped.signed_request = good.signed_request
+    assert "sign: differs" in refusal(vault, swapped)
+    assert (code(vault, good), kept(vault, good).verdict) == ("", "auto")
+    shown = re.sub(r"\n +", "", standing.in_words(vault.store("a"), kept(vault, good)))
+    assert f"verified     API key {CLIENT.key}, external_id inv-17" in shown
+    elsewhere = unsigned(vault, signing(SECOND), organisation_id="another")
+    elsewhere.signed_request = asked(vault, SECOND).signed_request
+    vault.sync("a")
+    assert kept(vault, elsewhere).verdict == "refused"
+
+
+def test_r35_a_rejected_request_does_not_return_as_a_copy(vault):
+    first = asked(vault, FIRST)
+    vault.sync("a")
+    vault.nodes["a"].reject(kept(vault, first), "not this one")
+    copy = unsigned(vault, signing(FIRST))
+    copy.signed_request = first.signed_request
+    assert "already used for another intent" in refusal(vault, copy)
+
+
+@pytest.mark.paired
+def test_r35_an_external_id_pays_once_across_restarts_and_fees_can_rise(vault):
+    first = asked(vault, FIRST)
+    settle(vault, first)
+    assert first.state == SUCCEEDED
+    for name in "abc":
+        vault.restart(name)
+    again = asked(vault, SECOND)
+    settle(vault, again)
+    assert again.state != SUCCEEDED
+    assert (
+        f"other payments or nonces for the same `external_id`, in request {first.intent.request_id}"
+        in refusal(vault, again)
+    )
+    assert "other payments" in refusal(vault, replaced(vault, again))
+    bumped = replaced(vault, first)
+    for request in (
+        bumped,
+        replaced(vault, bumped, call_off=True),
+        asked(vault, SECOND, external_id="inv-18"),
+    ):
+        settle(vault, request)
+        assert request.state == SUCCEEDED
+
+
+@pytest.mark.paired
+def test_r35_two_payments_of_one_external_id_at_once_are_not_both_signed(vault):
+    both = [asked(vault, each) for each in (FIRST, SECOND)]
+    vault.sync("a")
+    assert [code(vault, each) for each in both] == ["", ""]
+    for each in both:
+        settle(vault, each)
+    assert sorted(each.state == SUCCEEDED for each in both) == [False, True]
+
+
+@pytest.mark.paired
+def test_r35_a_replacement_revives_no_expired_request_that_this_node_did_not_sign(vault):
+    old = asked(vault, FIRST, age=2 * DAY)
+    assert "replaces a request that has expired" in refusal(vault, replaced(vault, old))
+    settle(vault, asked(vault, FIRST))
+    late = unsigned(vault, replacing_batch(old.intent, 10, call_off=False))
+    bump = CLIENT.call("/requests/1/replace", {"external_id": "inv-17", "rise": 10}, now_ms())
+    late.signed_request = forwarded(*old.calls, bump)
+    settle(vault, late)
+    assert late.state == SUCCEEDED
+
+
+def test_made_up_signed_requests_do_not_fill_the_store(vault):
+    for _ in range(3):
+        request = unsigned(vault, signing(FIRST))
+        request.signed_request = "{}"
+        refusal(vault, request)
+        request.state = "cancelled"
+        vault.store("a").database.execute("DELETE FROM requests WHERE digest = ?", (request.digest,))
+    assert vault.store("a").database.rows("SELECT COUNT(*) FROM signed_requests") == [(1,)]
+
+
+def test_requests_without_a_verified_requester_fit_rules_for_anybody():
+    named = {"requesters": [CLIENT.key]}
+    assert verdict(signing(tokens()), named).startswith("no_rule")
+    assert verdict(signing(tokens()), named, {"action": "ask"}) == "ask"
+    assert verdict(signing(tokens()), {"requesters": [CLIENT.key, "*"]}) == "auto"
+    assert not rules(named, {}).idle("")
+    assert rules({}, named).idle("").keys() == rules(named, named).idle("").keys() == {1}
+    assert rules({"requesters": []}).idle("") == {0: "`requesters` is empty"}
+
+
+@pytest.mark.parametrize(
+    ("entries", "named"),
+    [
+        ({"per_day": {"ETH": "1"}}, "rule[0].requesters: is missing"),
+        ({"requesters": ["*"], "most": {"ETH": "1"}}, "rule[0].per_day: is missing"),
+        ({"action": "passkey", "to": ["payroll", "*"], "most": {"ETH": "1"}}, 'rule[0].to: has "*"'),
+    ],
+)
+def test_version_3_refuses_what_version_2_leaves_open(entries, named):
+    assert rules(entries, version=2).rules[0].gaps()
+    with pytest.raises(NodeError, match=re.escape(named)):
+        rules(entries, version=3)
+
+
+@pytest.mark.parametrize(
+    ("entries", "named"),
+    [
+        (DAILY | {"requesters": ["payouts"]}, "rule[0].requesters[0]: must be"),
+        (DAILY | {"texts_only": True}, "rule[0].texts_only: excludes"),
+        ({"types": ["Refresh"], "requesters": ["*"]}, "unknown entry, but for Sign"),
+    ],
+)
+def test_requesters_and_texts_only_are_checked(entries, named):
+    with pytest.raises(NodeError, match=re.escape(named)):
+        rules(entries, version=3)
+
+
+def test_version_3_accepts_rules_that_ask_and_rules_that_pay_nothing():
+    texts = {"requesters": ["*"], "texts_only": True}
+    passkey = {"action": "passkey", "to": ["payroll"], "most": {"ETH": "1"}}
+    assert not rules(texts, DAILY, passkey, {"action": "ask"}, {"types": ["Refresh"]}, version=3).idle("")
+    assert verdict(signing(b"\x19Ethereum Signed Message:\n5hello"), texts) == "auto"
+    assert "anything but plain texts" in verdict(signing(tokens()), texts)
+
+
+def test_version_3_allows_no_fee_in_a_coin_without_a_limit():
+    book, rule = Book((), (Token("chain 5", "", "GO", 18),)), DAILY | {"per_day": {"GO": "2"}}
+    wanted = policy.Wanted(intent("Sign", sign=signing(with_fee(ETH, chain=5))), book)
+    assert rules(rule, version=2).rules[0].fits(wanted)
+    assert not rules(rule, version=3).rules[0].fits(wanted)
+    assert rules(rule | {"fee": {"GO": "1"}}, version=3).rules[0].fits(wanted)
+
+
+def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():
+    text = Path(policy.__file__).with_name("policy.example.toml").read_text()
+    example = re.search(r"^# \[\[rule\]\]\n(?:#.*\n)+", text, re.M)[0]
+    read = parse_policy(tomllib.loads(text.replace(example, re.sub("(?m)^# ", "", example))), URL)
+    assert (read.version, read.rules[1].action) == (3, "auto")
+
+
+def test_the_policy_command_says_what_is_left_open(vault):
+    def shown(text):
+        (vault.state("a") / "policy.toml").write_text(text)
+        return ok(vault.state("a"), "policy")
+
+    assert "WARNING" not in shown(AUTO)
+    assert f"requested by API key {CLIENT.key}; 9 ETH in 24 hours; a fee of at most 0.03 ETH" in shown(AUTO)
+    assert "can ask for anything" in shown(AUTO.replace(CLIENT.key.upper(), "*"))
+    for version in (1, 2):
+        said = shown(f'version = {version}\n{RULE}action = "auto"\n')
+        assert all(
+            each in said for each in ("`requesters` is missing", "`per_day` is missing", "limits no fee")
+        )
+    assert '`to` has "*"' in shown(
+        f'version = 2\n{RULE}action = "passkey"\nto = ["*"]\nmost = {{ ETH = "1" }}\n'
+    )
+    store = vault.store("a")
+    store.database.execute("DELETE FROM cards")
+    store.database.execute("UPDATE pins SET kind = 'service' WHERE node_id = ?", (vault.node_id("b"),))
+    assert "may have no node but service signers in common" in shown(AUTO)

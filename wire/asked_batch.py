@@ -1,0 +1,144 @@
+"""The `sign` field of an API request, and the batch that an intent has for it.
+
+The coordinator uses this to build an intent, and a node to check that the intent is what the client signed.
+"""
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from typing import Annotated
+
+from mpc.errors import InvalidParameters
+from mpc.message_hash import MESSAGE_HASHES
+from mpc.signing import MAX_ITEMS, MAX_STEPS, MAX_TWEAKS, Tweak
+from mpc.xpub import ExtendedPublicKey, parse_path
+from wire.batch import ECDSA, EVM_TYPED, KINDS, PROTOCOLS, PSBT, Batch, BatchItem, Payload
+from wire.bitcoin.asking import scheme_for, with_paths
+from wire.bitcoin.saved import read_saved
+from wire.canonical import Json
+from wire.effects.effect import Unreadable
+from wire.fields import Fields, WireError
+from wire.given import GivenFields, MissingField
+from wire.intent import ExpectedKey
+from wire.payloads import completed
+from wire.record import Form, HexHash, Record, several, text
+
+# Of a step /2147483647.
+_MAX_PATH = 11 * (MAX_STEPS + 1)
+# More than an intent holds: PSBTs become smaller.
+_MAX_TEXT = 1 << 20
+
+
+def _path(fields: Fields, name: str) -> tuple[int, ...]:
+    """As text, like m/0/7."""
+    try:
+        return parse_path(fields.text(name, max_length=_MAX_PATH, empty=True) or "m")
+    except InvalidParameters as error:
+        raise WireError(fields.path(name), error.detail) from None
+
+
+@dataclass(frozen=True)
+class _Tweak(Record):
+    DEFAULTS = True
+
+    scalar: HexHash
+    x_only: bool = False
+
+
+@dataclass(frozen=True)
+class _Item(BatchItem):
+    """What is left out has its default; the message has none, for an empty one can be signed too."""
+
+    DEFAULTS = True
+
+    path: Annotated[tuple[int, ...], Form(_path, list)] = ()
+    tweaks: Annotated[tuple[Tweak, ...], several(_Tweak, MAX_TWEAKS)] = ()
+
+
+@dataclass(frozen=True)
+class _AskedBatch(Batch):
+    items: Annotated[tuple[BatchItem, ...], several(_Item, MAX_ITEMS)]
+
+
+@dataclass(frozen=True)
+class _Payload(Record):
+    """data: in hex, with 0x or without; a PSBT also in Base64, and typed data as JSON, as wallets have it."""
+
+    DEFAULTS = True
+
+    kind: Annotated[str, replace(text(choices=KINDS), name="as")]
+    data: Annotated[str, text(max_length=_MAX_TEXT, empty=True)]
+    path: Annotated[tuple[int, ...], Form(_path, list)] = ()
+
+    def payload(self, path: str) -> Payload:
+        """As the intent has it. path: of this object."""
+        data = self.data.removeprefix("0x")
+        if self.kind == PSBT:
+            try:
+                data = read_saved(data.encode()).hex()
+            except Unreadable as error:
+                raise WireError(f"{path}.data", str(error)) from None
+        elif self.kind == EVM_TYPED and data.lstrip().startswith("{"):
+            data = data.encode().hex()
+        return Payload.from_json({"as": self.kind, "data": data, "path": [*self.path]}, path)
+
+
+@dataclass(frozen=True)
+class _Payloads(Record):
+    """scheme: "" where PSBTs say it; hash: of raw ones alone, the others have that of their chain."""
+
+    DEFAULTS = True
+
+    payloads: Annotated[tuple[_Payload, ...], several(_Payload, MAX_ITEMS)]
+    scheme: Annotated[str, text(choices=tuple(PROTOCOLS))] = ""
+    hash: Annotated[str, text(choices=tuple(MESSAGE_HASHES))] = ""
+
+    def check(self, fields: Fields) -> None:
+        if not self.payloads:
+            raise WireError(fields.path("payloads"), f"must have 1 to {MAX_ITEMS} entries")
+        if not self.scheme and any(each.kind != PSBT for each in self.payloads):
+            raise MissingField(fields.path("scheme"))
+
+
+def read_batch(value: Json) -> Batch:
+    """Read `sign` as a client writes it: items, or payloads that are to become items. Raises WireError."""
+    fields = GivenFields(value, "sign")
+    if not fields.has("payloads"):
+        return Batch.from_json(_AskedBatch.from_fields(fields).to_json(), "sign")
+    asked = _Payloads.from_fields(fields)
+    payloads = (each.payload(f"sign.payloads[{at}]") for at, each in enumerate(asked.payloads))
+    return Batch(asked.scheme, asked.hash, (), tuple(payloads))
+
+
+def resolved(asked: Batch, expected: Iterable[ExpectedKey]) -> Batch:
+    """Return the batch with the items that its payloads give for these root keys. Raises WireError."""
+    batch = _described(asked, expected)
+    root = root_of(expected, batch)
+    if not batch.payloads:
+        return batch
+    try:
+        return Batch.from_json(completed(batch, root).to_json())
+    except WireError as error:
+        raise WireError(f"sign.{error.field}", error.message) from None
+
+
+def root_of(expected: Iterable[ExpectedKey], batch: Batch) -> ExtendedPublicKey:
+    """Return the root key that signs the batch. Raises WireError."""
+    root = next((key.extended(batch.rule) for key in expected if key.curve == batch.curve), None)
+    if root is None:
+        raise WireError("sign.scheme", f"the vault has no {batch.curve} key")
+    return root
+
+
+def _described(batch: Batch, expected: Iterable[ExpectedKey]) -> Batch:
+    """Add what a PSBT may leave out: the paths of the vault's keys, and the scheme, which the first sets."""
+    scheme, payloads = batch.scheme, [*batch.payloads]
+    for at, payload in enumerate(payloads):
+        if payload.kind != PSBT:
+            continue
+        root = root_of(expected, replace(batch, scheme=ECDSA))
+        try:
+            payloads[at] = replace(payload, data=with_paths(payload.data, root))
+            scheme = scheme or scheme_for(payloads[at].data, root)
+        except Unreadable as error:
+            raise WireError(f"sign.payloads[{at}].data", str(error)) from None
+    return replace(batch, scheme=scheme, payloads=tuple(payloads))

@@ -1,0 +1,200 @@
+"""An API client's signed request, which the coordinator forwards beside the intent (R35).
+
+A node verifies the client's signature, and builds from the signed body what the intent must contain. The
+organisation is not in the body: the signed path names the vault, and the vault's trust anchor names its
+organisation.
+"""
+
+import re
+from base64 import b64decode, b64encode
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from typing import Annotated
+
+from mpc.errors import MPCError
+from wire.api_signature import MAX_SIGNATURE, is_signed_by
+from wire.asked_batch import read_batch, resolved
+from wire.batch import Batch
+from wire.bitcoin.replacement import Irreplaceable
+from wire.bitcoin.spend import Spend
+from wire.canonical import CanonicalError, Json, canonical_bytes, parse_json
+from wire.effects.effect import Unreadable
+from wire.fee_bump import replacing_batch
+from wire.fields import Fields, WireError
+from wire.given import GivenFields
+from wire.intent import SIGN, Intent
+from wire.payloads import Reading
+from wire.record import Form, Record, data, several
+from wire.slots import payments
+
+# The same limit as for the header Idempotency-Key, so that a client can use one value for both.
+MAX_EXTERNAL_ID = 255
+# The coordinator accepts a client's clock that is two minutes off; the rest is for a slow coordinator.
+MAX_CREATION_DELAY_MS = 10 * 60 * 1000
+# One request that creates a payment, and the requests that replaced it since.
+MAX_CALLS = 32
+_MESSAGE = re.compile(rb"POST\|([^|]*)\|([0-9]{1,16})\|[^|]*\|(.*)", re.DOTALL)
+_CREATE = re.compile(rb"/v2/vaults/([0-9A-Fa-f-]{36})/requests")
+_REPLACE = re.compile(rb"/v2/requests/[0-9A-Za-z_-]{1,64}/replace")
+
+
+def _message(fields: Fields, name: str) -> bytes:
+    try:
+        return b64decode(fields.text(name, max_length=SignedRequest.MAX_BYTES), validate=True)
+    except ValueError:
+        raise WireError(fields.path(name), "must be Base64") from None
+
+
+@dataclass(frozen=True)
+class SignedCall(Record):
+    """One HTTP request. message: the signed bytes, METHOD|PATH|TIMESTAMP|QUERY|BODY."""
+
+    message: Annotated[bytes, Form(_message, lambda message: b64encode(message).decode())]
+    signature: Annotated[bytes, data(high=MAX_SIGNATURE)]
+
+
+@dataclass(frozen=True)
+class SignedRequest(Record):
+    """The call that asked for a signature, then each call that sped it up or cancelled it, in their order."""
+
+    NAME, VERSION, MAX_BYTES = "signed_request", 1, 1 << 19
+
+    calls: Annotated[tuple[SignedCall, ...], several(SignedCall, MAX_CALLS)]
+
+    def check(self, fields: Fields) -> None:
+        if not self.calls:
+            raise WireError(fields.path("calls"), "must not be empty")
+        # One signed fee bump must not be applied twice.
+        if len({each.message for each in self.calls}) < len(self.calls):
+            raise WireError(fields.path("calls"), "has a call twice")
+
+
+@dataclass(frozen=True)
+class VerifiedRequest:
+    """What a signed request proves about an intent.
+
+    requester: the API public key, hex; payments_hash: of the vault, the payments and their nonces, without
+    the fees; message_hash: of the last call; first_signed_at, signed_at: the timestamps of the first and the
+    last call, Unix milliseconds.
+    """
+
+    requester: str
+    external_id: str
+    payments_hash: str
+    message_hash: str
+    first_signed_at: int
+    signed_at: int
+
+
+@dataclass(frozen=True)
+class _Call:
+    path: bytes
+    signed_at: int
+    body: GivenFields
+
+
+def read_external_id(fields: Fields) -> str:
+    """Take `external_id` from a body. Raises what `fields` raises."""
+    value = fields.text("external_id", max_length=MAX_EXTERNAL_ID)
+    if not (value.isascii() and value.isprintable()):
+        raise fields.error(fields.path("external_id"), "must be printable ASCII characters")
+    return value
+
+
+def verify(text: str, intent: Intent) -> VerifiedRequest:
+    """Verify that the intent's requester signed a request for exactly this intent.
+
+    text: a canonical SignedRequest. Raises WireError, which names the field at fault.
+    """
+    try:
+        return _verify(SignedRequest.parse(text.encode()), intent)
+    except (CanonicalError, Irreplaceable, MPCError, Unreadable) as error:
+        raise WireError(SignedRequest.NAME, str(error)) from None
+
+
+def _verify(signed: SignedRequest, intent: Intent) -> VerifiedRequest:
+    calls = [_verified_call(each, intent.requester.api_key) for each in signed.calls]
+    first, last = calls[0], calls[-1]
+    external_id, *others = (read_external_id(each.body) for each in calls)
+    _same("external_id", {external_id}, {external_id, *others})
+    if abs(intent.not_before - last.signed_at) > MAX_CREATION_DELAY_MS:
+        raise WireError("timestamp", "the signed request had expired, or was not yet valid, at not_before")
+
+    path = _CREATE.fullmatch(first.path)
+    if path is None or not all(_REPLACE.fullmatch(each.path) for each in calls[1:]):
+        raise WireError("path", "is not the path that creates or replaces a request")
+    _same("vault_id", path[1].decode().lower(), intent.vault_id)
+    _same("type", (first.body.text("type"), SIGN), (intent.type, intent.type))
+    original = asked = _with_batch(intent, read_batch(first.body.take("sign")))
+    for call in calls[1:]:
+        rise = call.body.integer("rise") if call.body.has("rise") else None
+        asked = _with_batch(intent, replacing_batch(asked, rise, call_off=_flag(call.body, "call_off")))
+    _same("sign", asked.sign, intent.sign)
+    _same(
+        "description",
+        last.body.take("description") if last.body.has("description") else "",
+        intent.description,
+    )
+    # Where the body names no group or no holders, the coordinator chooses them.
+    if first.body.has("target_group_id") and (group := first.body.text("target_group_id", empty=True)):
+        _same("target_group_id", group.lower(), intent.target.group_id)
+    if last is first and first.body.has("source_node_ids"):
+        _same("source_node_ids", first.body.texts("source_node_ids"), intent.eligible)
+    _same("accept_overlap", last is first and _flag(first.body, "accept_overlap"), intent.overlap_accepted)
+    return VerifiedRequest(
+        requester=intent.requester.api_key,
+        external_id=external_id,
+        payments_hash=_payments_hash(original),
+        message_hash=sha256(intent.requester.api_key.encode() + signed.calls[-1].message).hexdigest(),
+        first_signed_at=first.signed_at,
+        signed_at=last.signed_at,
+    )
+
+
+def _verified_call(call: SignedCall, api_key: str) -> _Call:
+    if not re.fullmatch("[0-9a-f]{64}|[0-9a-f]{66}", api_key):
+        raise WireError("requester", "the intent names no API key")
+    if not is_signed_by(bytes.fromhex(api_key), call.signature, call.message):
+        raise WireError("signature", f"is not a signature by API key {api_key}")
+    parts = _MESSAGE.fullmatch(call.message)
+    if parts is None:
+        raise WireError("message", "is not a POST request")
+    return _Call(parts[1], int(parts[2]), GivenFields(parse_json(parts[3], compose=True), ""))
+
+
+def _with_batch(intent: Intent, batch: Batch) -> Intent:
+    return replace(intent, sign=resolved(batch, intent.expected))
+
+
+def _flag(body: GivenFields, name: str) -> bool:
+    return body.has(name) and body.boolean(name)
+
+
+def _same(field: str, asked: object, found: object) -> None:
+    if asked != found:
+        raise WireError(field, "differs from what the requester signed")
+
+
+def _payments_hash(intent: Intent) -> str:
+    """Return a hash that stays the same when only fees change."""
+    parts = [list(_without_fee(intent, each)) for each in intent.readings]
+    return sha256(b"quorate/payments/v1" + canonical_bytes([intent.vault_id, parts])).hexdigest()
+
+
+def _without_fee(intent: Intent, reading: Reading) -> Iterator[Json]:
+    if isinstance(reading, Spend):
+        # A higher fee comes out of the change.
+        spend = reading.psbt.transaction
+        outputs = (each for each, change in zip(spend.outputs, reading.change, strict=True) if change is None)
+        yield sorted(f"{coin.txid.hex()}:{coin.index}" for coin in spend.inputs)
+        yield sorted(f"{each.script.hex()}:{each.amount}" for each in outputs)
+    elif found := next(payments(intent, reading.items), None):
+        # The type and the access list change what a transaction costs, not what it does.
+        paid = found.transaction
+        yield [found.account.hex(), str(paid.chain_id), str(paid.nonce), paid.to.hex(), str(paid.value)]
+        yield [paid.data.hex(), [each.hex() for each in paid.blobs]]
+        yield [[part.hex() for part in each] for each in paid.authorizations]
+    elif batch := intent.sign:
+        # Nothing makes two such messages exclude each other on a chain, so only the same bytes are the same.
+        yield [batch.scheme, batch.hash, [each.to_json() for each in reading.items]]
