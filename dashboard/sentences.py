@@ -1,10 +1,14 @@
 """What a request would do, from the documents that the site stored (wire.meaning)."""
 
+from dataclasses import replace
+
+from tss import freezes
 from tss.documents import intent_of, manifest_of, policy_of
-from tss.models import TssRequest
+from tss.models import OPEN_STATES, RequestType, ShareSet, TssRequest
+from vaults.models import GroupType
 from wire import meaning as words
 from wire.fields import WireError
-from wire.meaning import Documents, Meaning
+from wire.meaning import Context, Documents, Meaning, Quorum
 
 
 def sentence_of(request: TssRequest) -> str:
@@ -14,7 +18,25 @@ def sentence_of(request: TssRequest) -> str:
 
 def meaning(request: TssRequest) -> Meaning:
     """All of it. Raises CanonicalError or WireError for documents that are not those of the intent."""
-    return words.meaning(documents_of(request))
+    documents = documents_of(request)
+    return words.meaning(replace(documents, context=_context(request, documents)))
+
+
+def _context(request: TssRequest, documents: Documents) -> Context:
+    intent = documents.intent
+    if intent.type == RequestType.POLICY_CHANGE and request.state in OPEN_STATES:
+        freeze = freezes.standing(request.vault_id)
+        return Context(lifts_freeze=freeze is not None and freeze.time < request.created_at)
+    if intent.source is None or intent.source.role != "recovery":
+        return Context()
+    sets = ShareSet.objects.filter(group__vault=request.vault_id, created_at__lte=request.created_at)
+    if intent.retires:
+        sets = sets.filter(certificate_hash=intent.retires[0].certificate_hash.hex())
+    else:
+        sets = sets.filter(group__type=GroupType.MAIN).exclude(group=request.target_group_id)
+    text = sets.order_by("-pk").values_list("manifest", flat=True).first()
+    roster = manifest_of(text) if text else None
+    return Context(old_main=Quorum(roster.threshold, roster.participants) if roster else None)
 
 
 def documents_of(request: TssRequest) -> Documents:
@@ -26,17 +48,10 @@ def documents_of(request: TssRequest) -> Documents:
         policy_of(request.policy),
         policy_of(request.new_policy) if request.new_policy else None,
     )
-    intent, source, new_policy = documents.intent, documents.source, documents.new_policy
-    fits = {
-        "digest": intent.digest().hex() == request.digest,
-        "request_id": intent.request_id == request.id,
-        "target.manifest_hash": documents.manifest.hash() == intent.target.manifest_hash,
-        "source.manifest_hash": (source.hash() if source else None)
-        == (intent.source.manifest_hash if intent.source else None),
-        "policy_hash": documents.policy.hash() == intent.policy_hash,
-        "new_policy_hash": (new_policy.hash() if new_policy else b"") == intent.new_policy_hash,
-    }
+    intent = documents.intent
+    fits = {"digest": intent.digest().hex() == request.digest, "request_id": intent.request_id == request.id}
     for field, ok in fits.items():
         if not ok:
             raise WireError(f"intent.{field}", "does not belong to what the site stored beside it")
+    documents.check_hashes()
     return documents

@@ -1,8 +1,13 @@
 """What a node says when it will not or cannot do something. Codes are stable; messages hold no secret."""
 
 import unicodedata
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
 
+from mpc.errors import MPCError
+from wire.canonical import CanonicalError
+from wire.fields import WireError
 from wire.scripts import is_visible
 
 
@@ -40,6 +45,26 @@ class SessionAbort(NodeError):
     def __init__(self, code: str, message: str, blamed: int = 0, proof: tuple[bytes, ...] = ()) -> None:
         super().__init__(code, message)
         self.blamed, self.proof = blamed, proof
+
+
+@contextmanager
+def contained() -> Iterator[None]:
+    """Turn any error about one request into a refusal of that request.
+
+    The coordinator chooses what a node decodes, so a bug in a decoder must not stop the node or its other
+    requests. Of an unexpected error only the type is reported, because its message may quote anything.
+    """
+    try:
+        yield
+    except NodeError:
+        raise
+    except (CanonicalError, WireError, MPCError) as error:
+        raise Refusal("bad_intent", str(error)) from None
+    except Exception as error:
+        message = (
+            f"this node cannot process the request ({type(error).__name__}): please report this as a bug"
+        )
+        raise Refusal("internal_error", message) from error
 
 
 def utc(milliseconds: int) -> str:

@@ -14,6 +14,7 @@ from tss.models import (
     Message,
     Owner,
     Participant,
+    PolicyStatement,
     ProvedSet,
     Refusal,
     ReportedSet,
@@ -121,6 +122,12 @@ class SetStatementAdmin(ReadOnlyAdmin):
 class ProvedSetAdmin(ReadOnlyAdmin):
     organisation_path = "group__vault__organisation"
     list_display = ("group", "node", "share_set", "decrees_until")
+
+
+@admin.register(PolicyStatement)
+class PolicyStatementAdmin(ReadOnlyAdmin):
+    organisation_path = "vault__organisation"
+    list_display = ("vault", "node", "has_news")
 
 
 @admin.register(Freeze)

@@ -593,6 +593,28 @@ class Freeze(models.Model):
         return f"{self.vault_id} by {self.node_id}"
 
 
+class PolicyStatement(models.Model):
+    """A node's latest signed statement of the policy that it enforces (wire.policy_statement).
+
+    statement: null until the node has sent one; has_news: the vault has a governance change or a statement
+    that the node has not fetched.
+    """
+
+    vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)
+    node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
+    statement = models.JSONField(null=True, blank=True)
+    has_news = models.BooleanField(default=False)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["vault", "node"], name="one_policy_statement_per_node")
+        ]
+        indexes: ClassVar = [models.Index(fields=["node"], condition=Q(has_news=True), name="policy_news")]
+
+    def __str__(self) -> str:
+        return f"{self.vault_id} by {self.node_id}"
+
+
 class Owner(Leased):
     """The web process that takes what a vault's nodes hand in, while its lease lasts (tss.owners)."""
 

@@ -2,7 +2,7 @@
 
 from django.urls import path
 
-from tss.nodes import api, calls, history, introductions, stream
+from tss.nodes import api, calls, history, introductions, policies, stream
 
 urlpatterns = [
     path("node/v1/anchor", api.answering(calls.anchor)),
@@ -12,6 +12,7 @@ urlpatterns = [
     path("node/v1/introductions", api.answering(introductions.exchange)),
     path("node/v1/items", api.items),
     path("node/v1/peers", api.answering(calls.peers)),
+    path("node/v1/policies", api.answering(policies.exchange)),
     path("node/v1/stream", stream.listen),
     path("node/v1/sync", api.sync),
 ]

@@ -4,6 +4,7 @@ Nothing here is believed for where it comes from: whoever gets it walks from an 
 """
 
 import base64
+import uuid
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -60,7 +61,7 @@ def question(request: TssRequest, proved: Proved) -> Question:
 def documents(request: TssRequest, proved: Proved = NOTHING) -> dict[str, Any]:
     """All that a node needs to judge the request and has not `proved` (docs/protocol.md, section 5)."""
     intent = intent_of(request.intent)
-    past = _decrees(request, proved.decrees_until) if intent.source else []
+    past = decrees_of(request.vault_id, proved.decrees_until) if intent.source else []
     wanted = [intent, *(intent_of(decree.intent) for decree in past)]
     chain = certificates(wanted, proved.sets) if intent.source else ()
     return {
@@ -68,21 +69,26 @@ def documents(request: TssRequest, proved: Proved = NOTHING) -> dict[str, Any]:
         # Nodes before 0.3.0 skip fields that they do not know.
         **({"signed_request": request.signed_request} if request.signed_request else {}),
         "certificates": [to_base64(certificate) for certificate in chain],
-        "decrees": [{**_texts(decree), "certificate": _final(decree)} for decree in past],
+        "decrees": [as_decree(decree) for decree in past],
     }
+
+
+def as_decree(request: TssRequest) -> dict[str, Any]:
+    """Return the documents by which a node verifies a governance change that has succeeded."""
+    return {**_texts(request), "certificate": _final(request)}
 
 
 def proved_with(request: TssRequest) -> Proved:
     """What a node has proved once it has judged the request."""
-    return Proved(frozenset(_named([intent_of(request.intent)])), request.created_at)
+    return Proved(frozenset(named_sets([intent_of(request.intent)])), request.created_at)
 
 
 def certificates(intents: Iterable[Intent], proved: Collection[str] = ()) -> tuple[bytes, ...]:
     """The certificates from the KeyGen's on to the sets that these intents name, oldest first."""
-    return path_of(_named(intents), proved)
+    return path_of(named_sets(intents), proved)
 
 
-def _named(intents: Iterable[Intent]) -> set[str]:
+def named_sets(intents: Iterable[Intent]) -> set[str]:
     """The certificate hashes of the sets that these intents name."""
     references = (each for intent in intents for each in (intent.source, intent.target, *intent.retires))
     return {each.certificate_hash.hex() for each in references if each}
@@ -113,9 +119,9 @@ def from_base64(text: str) -> bytes:
         raise ItemRefused("malformed", "not base64") from None
 
 
-def _decrees(request: TssRequest, since: datetime) -> list[TssRequest]:
+def decrees_of(vault_id: uuid.UUID, since: datetime = NOTHING.decrees_until) -> list[TssRequest]:
     """The requests of the vault that changed its policy or which group is Main, oldest first (R12, R16)."""
-    succeeded = _SUCCEEDED(vault=request.vault_id, since=since)
+    succeeded = _SUCCEEDED(vault=vault_id, since=since)
     prefetch_related_objects(succeeded, "approvals", "events")
     decrees = [
         each for each in succeeded if _succeeded_at(each) >= since and not _in_place(intent_of(each.intent))

@@ -7,6 +7,7 @@ and each node find the same words, each from the documents that it has (R10), so
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import chain
+from typing import NamedTuple
 
 from wire import lasting
 from wire.amounts import spoken, within
@@ -14,6 +15,7 @@ from wire.book import EMPTY, Book, Payee
 from wire.canonical import Json
 from wire.effects import chains
 from wire.effects.words import cautions, summary
+from wire.fields import WireError
 from wire.intent import (
     CONVERTED,
     EXPORT,
@@ -33,6 +35,8 @@ from wire.manifest import Manifest
 from wire.policy import Spending, VaultPolicy
 
 JOINS, LEAVES, STAYS = "joins", "leaves", "stays"
+# Marks a recipient whose address resembles a known one.
+LOOKALIKE = "MIND: this looks like"
 
 
 @dataclass(frozen=True)
@@ -46,12 +50,31 @@ class MemberChange:
 
 @dataclass(frozen=True)
 class Change:
-    """One line of "what changes"; alarm: afterwards less stands between the key and its misuse."""
+    """One line of "what changes"; alarm: afterwards less stands between the key and its misuse; in_book: it
+    is an entry of the address book."""
 
     what: str
     before: str
     after: str
     alarm: bool = False
+    in_book: bool = False
+
+
+class Quorum(NamedTuple):
+    threshold: int
+    participants: int
+
+
+@dataclass(frozen=True)
+class Context:
+    """What the reader knows of the vault beside the request's documents.
+
+    old_main: of the Main group that a Recovery or RoleChange replaces, None if it is unknown; lifts_freeze:
+    a freeze is in force that is older than the request.
+    """
+
+    old_main: Quorum | None = None
+    lifts_freeze: bool = False
 
 
 @dataclass(frozen=True)
@@ -77,7 +100,7 @@ def meaning(documents: "Documents") -> Meaning:
         intent=intent,
         digest=intent.digest().hex(),
         sentence=sentence(documents),
-        changes=tuple(_changes(documents)),
+        changes=tuple(changes(documents)),
         members=_members(documents),
         stays=tuple(_stays(documents)),
         cautions=tuple(_cautions(documents)),
@@ -100,6 +123,21 @@ class Documents:
     source: Manifest | None
     policy: VaultPolicy
     new_policy: VaultPolicy | None
+    context: Context = Context()
+
+    def check_hashes(self) -> None:
+        """Check that the intent names exactly these documents. Raises WireError."""
+        intent = self.intent
+        matches = {
+            "target.manifest_hash": self.manifest.hash() == intent.target.manifest_hash,
+            "source.manifest_hash": (self.source.hash() if self.source else None)
+            == (intent.source.manifest_hash if intent.source else None),
+            "policy_hash": self.policy.hash() == intent.policy_hash,
+            "new_policy_hash": (self.new_policy.hash() if self.new_policy else b"") == intent.new_policy_hash,
+        }
+        for name, matching in matches.items():
+            if not matching:
+                raise WireError(f"intent.{name}", "is not the hash of the document that came with the intent")
 
     @property
     def book(self) -> Book:
@@ -239,12 +277,18 @@ _SENTENCES: dict[str, Callable[[Documents], str]] = {
 # what changes
 
 
-def _changes(documents: Documents) -> Iterable[Change]:
+def changes(documents: Documents) -> Iterable[Change]:
+    """Yield everything that the request would change."""
     intent, manifest = documents.intent, documents.manifest
     if intent.type == POLICY_CHANGE:
-        yield from _rules(documents)
+        rules = list(_rules(documents))
+        yield from rules
+        # Lifting a freeze is all that a change without changes can be for, even if the reader knows of none.
+        if documents.context.lifts_freeze or not rules:
+            before = "frozen" if documents.context.lifts_freeze else "may be frozen by another holder"
+            yield Change("Freeze of the vault", before, "lifted", alarm=True)
         return
-    compared = documents.source if intent.type in (RESHARE, ROLE_CHANGE, KEY_GEN_FROM_KEY_GROUP) else None
+    compared = _quorum_before(documents)
     after = f"{manifest.threshold} of {manifest.participants}"
     if compared is not None:
         lower = manifest.threshold < compared.threshold
@@ -254,6 +298,8 @@ def _changes(documents: Documents) -> Iterable[Change]:
         yield Change("Holders needed to use the key", before, after, lower)
     elif intent.type in FIRST_TYPES:
         yield Change("Holders needed to use the key", "no key yet", after)
+    elif _replaces_main(documents):
+        yield Change("Holders needed to use the key", "unknown here, and may be more", after, alarm=True)
     if intent.makes_shares:
         epoch = intent.target.epoch
         yield Change("Epoch of the shares", str(epoch - 1) if epoch > 1 else "none", str(epoch))
@@ -266,13 +312,40 @@ def _changes(documents: Documents) -> Iterable[Change]:
         yield Change(what, f"in use, up to epoch {retired.epoch}", "retired, erased after the time of grace")
 
 
+def _replaces_main(documents: Documents) -> bool:
+    """Return whether a Recovery group makes another group Main, so that no document shows the old Main."""
+    intent = documents.intent
+    if intent.type == RECOVERY:
+        return not intent.target.certificate_hash
+    return intent.type == ROLE_CHANGE and intent.source is not None and intent.source.role == "recovery"
+
+
+def _quorum_before(documents: Documents) -> Quorum | None:
+    if _replaces_main(documents):
+        return documents.context.old_main
+    source = documents.source
+    if source is not None and documents.intent.type in (RESHARE, ROLE_CHANGE, KEY_GEN_FROM_KEY_GROUP):
+        return Quorum(source.threshold, source.participants)
+    return None
+
+
 def _rules(documents: Documents) -> Iterable[Change]:
     policy, new_policy = documents.policy, documents.new_policy or documents.policy
     old, new = policy.to_json(), new_policy.to_json()
     for name in (*old, *(name for name in new if name not in old)):
         before, after = old.get(name), new.get(name)
-        if name not in ("predecessor", "v", "book", "spending") and before != after:
-            yield Change(_RULES.get(name, name), _value(before), _value(after), _looser(name, old, new))
+        if name not in ("predecessor", "v", "creators", "book", "spending") and before != after:
+            yield Change(_RULES.get(name, name), _value(before), _value(after), _looser(name, before, after))
+    for type in dict.fromkeys((*policy.creators, *new_policy.creators)):
+        were, are = (list[Json](each.creators.get(type, ())) for each in (policy, new_policy))
+        if were != are or (type in policy.creators) != (type in new_policy.creators):
+            more = any(who not in were for who in are)
+            yield Change(f"Who may ask for {type}", _value(were), _value(are), more)
+    # Export approvals and spending tiers also protect the policy itself (VaultPolicy.approvals).
+    holders = documents.manifest.participants
+    needed, then = (each.approvals(POLICY_CHANGE, holders) for each in (policy, new_policy))
+    if then < needed and needed > policy.required_approvals:
+        yield Change("Approvals of a PolicyChange, at least", str(needed), str(then), alarm=True)
     yield from _book(policy.book, new_policy.book)
     if policy.spending != new_policy.spending:
         yield Change(
@@ -297,12 +370,12 @@ def _book(old: Book, new: Book) -> Iterable[Change]:
         for name in dict.fromkeys((*before, *after)):
             if before.get(name) != after.get(name):
                 known = before.get(name, "none"), after.get(name, "none")
-                yield Change(f"{what} {name}", *known, alarm=name in after)
+                yield Change(f"{what} {name}", *known, alarm=name in after, in_book=True)
 
 
 def _payee(payee: Payee, old: Book) -> str:
     alike = old.alike(payee.address)
-    mind = f" (MIND: this looks like {alike.name}, which is {alike.address})" if alike else ""
+    mind = f" ({LOOKALIKE} {alike.name}, which is {alike.address})" if alike else ""
     return f"{payee.address} on {chains.spoken(payee.chain)}{mind}"
 
 
@@ -328,7 +401,6 @@ def _as_strict(new: Sequence[Spending], old: Sequence[Spending]) -> bool:
 
 
 _RULES = {
-    "creators": "Who may ask for what",
     "request_lifetime": "Life of a request, milliseconds",
     "required_approvals": "Approvals of source holders, at least",
     "export_approvals": "Approvals of an Export, at least",
@@ -338,8 +410,6 @@ _RULES = {
 
 
 def _value(value: Json) -> str:
-    if isinstance(value, dict):
-        return "; ".join(f"{name}: {_value(each)}" for name, each in value.items())
     if isinstance(value, list):
         return ", ".join(map(_value, value)) or "nobody"
     if value is None:
@@ -348,17 +418,16 @@ def _value(value: Json) -> str:
 
 
 def _looser(name: str, before: Json, after: Json) -> bool:
-    if name in ("required_approvals", "export_approvals"):
-        return isinstance(before, int) and isinstance(after, int) and after < before
-    if name == "creators" and isinstance(before, dict) and isinstance(after, dict):
-        return any(_more(after[type], before.get(type)) for type in after)
-    return name == "shared_nodes" and after is True
-
-
-def _more(after: Json, before: Json) -> bool:
-    if not isinstance(after, list):
+    """Return whether the changed value protects less. A setting that is not listed here counts as looser."""
+    if name == "export_approvals" and None in (before, after):
+        # It comes and goes with the right to ask for an Export, which has a line of its own.
         return False
-    return any(who not in (before if isinstance(before, list) else []) for who in after)
+    if not isinstance(before, int) or not isinstance(after, int):
+        return True
+    if name in ("required_approvals", "export_approvals"):
+        return after < before
+    # Approvals and retired shares stay usable for longer, or one node may count in several groups.
+    return name not in ("request_lifetime", "erase_grace", "shared_nodes") or after > before
 
 
 # members, what stays, what to think about
@@ -405,6 +474,8 @@ def _cautions(documents: Documents) -> Iterable[str]:
     if intent.type == EXPORT:
         yield "This cannot be taken back, and the key is marked as exported for ever."
         yield "Whoever has one private key below the root and the root extended public key has it all (R19)."
+    if intent.type == POLICY_CHANGE:
+        yield "This lifts every freeze that is older than this request, even one that is not known here."
     if intent.type == IMPORT:
         yield "Whoever had the whole private key before still has it. New shares do not change that."
     yield from cautions(chain.from_iterable(each.effects for each in intent.readings))

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
 
-from signers.backups import file, nodes
+from signers.backups import file, nodes, tables
 from signers.backups.file import BackupFile
 from signers.errors import NodeError
 from signers.store.sealing import Secret
@@ -77,11 +77,11 @@ def _own(node: Node, folder: Path) -> tuple[list[tuple[Path, BackupFile]], list[
 
 
 def _is_good(node: Node, backup: BackupFile, secret: Secret) -> bool:
-    """Whether a copy of the node could start from it with all its shares."""
+    """Whether a copy of the node could start from it with all its shares, and with the same restrictions."""
     if set(backup.label.sets) != nodes.described(node):
         return False
     try:
-        nodes.check(backup, secret)
+        contents = nodes.check(backup, secret)
     except NodeError:
         return False
-    return True
+    return tables.restrictions(contents.tables) == tables.restrictions(tables.read(node.store.database))

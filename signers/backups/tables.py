@@ -20,15 +20,37 @@ TABLES = {
     "api_policies": ("policy_id", "name"),
     "api_policy_rules": ("policy_id", "rule_id"),
     "api_key_policies": ("party_id", "policy_id"),
+    "freezes": ("vault_id", "node_id", "time", "word", "lifted"),
+    "pending_changes": (
+        "digest",
+        "vault_id",
+        "request_id",
+        "outcome",
+        "intent",
+        "new_policy",
+        "main_group_id",
+    ),
 }
+# What restricts the node for a while, with the condition for a row to do so. Releases before 0.3.0 refuse a
+# backup that has one of these tables, so a table without such rows is left out.
+_RESTRICTIONS = {"freezes": "lifted = 0", "pending_changes": "TRUE"}
 
 
 def read(database: Database) -> dict[str, Json]:
     """Table -> rows."""
-    return {
-        table: [list(row) for row in database.rows(f"SELECT {', '.join(columns)} FROM {table} ORDER BY 1, 2")]  # noqa: S608
-        for table, columns in TABLES.items()
-    }
+    tables: dict[str, Json] = {}
+    for table, columns in TABLES.items():
+        sql = (
+            f"SELECT {', '.join(columns)} FROM {table} WHERE {_RESTRICTIONS.get(table, 'TRUE')} ORDER BY 1, 2"  # noqa: S608
+        )
+        if (rows := database.rows(sql)) or table not in _RESTRICTIONS:
+            tables[table] = [list(row) for row in rows]
+    return tables
+
+
+def restrictions(tables: dict[str, Json]) -> dict[str, Json]:
+    """Return the tables with freezes and pending governance changes."""
+    return {table: rows for table, rows in tables.items() if table in _RESTRICTIONS}
 
 
 def write(database: Database, tables: dict[str, Json]) -> None:

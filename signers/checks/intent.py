@@ -1,5 +1,8 @@
 """What the intent and the vault's policy must say, whatever the type of the request."""
 
+from collections.abc import Collection
+
+from mpc.signing import SIGN_ECDSA, SIGN_ECDSA_1
 from signers import __version__
 from signers.errors import Refusal
 from wire.canonical import CanonicalError
@@ -12,6 +15,8 @@ from wire.software import version_of
 
 # How far in the future not-before may lie for a node whose clock is a little slow. Expiry has no tolerance.
 CLOCK_SKEW_MS = 60_000
+# Every node of this version or later runs SIGN_ECDSA.
+_ECDSA_2_SINCE = "0.2.0"
 _MEMBERS = {"admin", "operator", "approver"}
 
 
@@ -57,6 +62,17 @@ def check_payloads(intent: Intent) -> None:
         raise Refusal("mixed_networks", str(error)) from None
 
 
+def check_no_downgrade(intent: Intent, have_run_version_2: Collection[str]) -> None:
+    """Refuse the first ECDSA protocol, which has a smaller security margin, unless a signer may need it."""
+    if version_of(intent.min_software) >= version_of(_ECDSA_2_SINCE):
+        reason = f"the request requires nodes of version {intent.min_software}"
+    elif all(node_id in have_run_version_2 for node_id in intent.eligible):
+        reason = "every eligible signer has already run the newer protocol"
+    else:
+        return
+    raise Refusal("protocol_downgrade", f"{SIGN_ECDSA_1} is refused, because {reason}: use {SIGN_ECDSA}")
+
+
 def check_time(intent: Intent, now: int) -> None:
     """R15; now: the node's own clock, Unix milliseconds."""
     if not 0 < intent.expires - intent.not_before <= MAX_LIFETIME_MS:
@@ -72,16 +88,21 @@ def check_policy(text: str, intent: Intent) -> VaultPolicy:
     policy = _parse_policy(text, intent)
     if policy.hash() != intent.policy_hash:
         raise Refusal("policy_hash_mismatch", "the vault policy is not the one that the intent names")
+    check_allowed(policy, intent)
+    if intent.expires - intent.not_before > policy.request_lifetime:
+        raise Refusal("lifetime_above_policy", "the request lives longer than the vault policy allows")
+    return policy
+
+
+def check_allowed(policy: VaultPolicy, intent: Intent) -> None:
+    """Check that the policy lets this kind of requester ask for this type of request."""
     if intent.type not in policy.request_types:
         raise Refusal("type_not_in_policy", f"the vault policy does not allow {intent.type}")
     robot = intent.requester.kind == "robot"
     # A member's role is the coordinator's knowledge; that some role may ask, or no robot, is the policy's.
     if not ({"robot"} if robot else _MEMBERS) & set(policy.creators[intent.type]):
-        who = f"a {intent.requester.kind}"
+        who = intent.requester.kind
         raise Refusal("requester_not_in_policy", f"the vault policy lets no {who} ask for {intent.type}")
-    if intent.expires - intent.not_before > policy.request_lifetime:
-        raise Refusal("lifetime_above_policy", "the request lives longer than the vault policy allows")
-    return policy
 
 
 def check_new_policy(text: str, intent: Intent) -> None:

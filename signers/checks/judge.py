@@ -7,19 +7,21 @@ from functools import partial
 from mpc.certificate import Certificate
 from mpc.errors import InvalidParameters
 from mpc.session import SessionContext
-from mpc.signing import EARLY, SigningContext
-from signers.checks import chain, change, former_main, requesters, roster, votes
+from mpc.signing import EARLY, SIGN_ECDSA, SIGN_ECDSA_1, SigningContext
+from signers.checks import chain, change, former_main, pending, requesters, roster, votes
 from signers.checks import intent as intents
 from signers.checks.chain import Proofs
+from signers.checks.context import weakens_protection
 from signers.checks.decrees import apply_decrees
 from signers.checks.frozen import check_not_frozen
 from signers.checks.introduced import need_no_pin
 from signers.checks.limits import NOT_NOW, Wanted, refusal
-from signers.checks.policy import AUTO, BY_PASSKEY, ON_NODE, Policy, Rule
-from signers.coordinator.answers import Documents, Start
-from signers.errors import Refusal, utc
+from signers.checks.policy import ASK, AUTO, BY_PASSKEY, ON_NODE, Policy, Rule
+from signers.coordinator.answers import DecreeDocuments, Documents, Start
+from signers.errors import Refusal, contained, utc
 from signers.store.anchors import NewestSet, holders_of
 from signers.store.kept import Kept
+from signers.store.pending_changes import PendingChange
 from signers.store.private_keys import import_name
 from signers.store.requests import CODE, OPERATOR, PEER, RULE, SUCCEEDED, RequestRecord
 from signers.store.requests import PASSKEY as PASSKEY_VOTE
@@ -37,6 +39,7 @@ from wire.identity import BOTH, PASSKEY, HolderCard
 from wire.intent import (
     EXPORT,
     KEY_GEN_FROM_KEY_GROUP,
+    POLICY_CHANGE,
     RECOVERY,
     RESHARE,
     ROLE_CHANGE,
@@ -52,8 +55,11 @@ from wire.slots import slots
 
 DELAYED = "delayed"
 NOT_AUTOMATIC = "not_automatic"
+# The coordinator has reported the request as ended for good.
+ENDED = "already_ended"
 # Refusals that end without anybody changing a rule.
 WAITING = (DELAYED, NOT_NOW, NOT_AUTOMATIC)
+_BY_STRICTNESS = (AUTO, BY_PASSKEY, ASK, ON_NODE)
 
 
 @dataclass(frozen=True)
@@ -63,7 +69,8 @@ class CheckedRequest:
     source: the verified certificate of the set that deals or decides, None for KeyGen; rule: the local rule
     that allows it; voter: False for a holder that is only told (R17), and then rule is None;
     automatic: whether the rule approves by itself; by_passkey: whether a passkey vote is enough (R10);
-    by_code: whether it is with a code that this node wrote to its holder (R33).
+    by_code: whether it is with a code that this node wrote to its holder (R33); pending: the unverified
+    governance changes that the request was also checked against.
     """
 
     intent: Intent
@@ -76,6 +83,7 @@ class CheckedRequest:
     automatic: bool = False
     by_passkey: bool = False
     by_code: bool = False
+    pending: tuple[PendingChange, ...] = ()
 
     @property
     def digest(self) -> bytes:
@@ -114,6 +122,7 @@ class Checks:
         store = self._store
         return roster.Peers(store.card(), store.pins, store.cards, self._data_key)
 
+    @contained()
     def request(self, documents: Documents, policy: Policy) -> CheckedRequest:
         """All that can be checked before a decision. Raises Refusal.
 
@@ -124,26 +133,65 @@ class Checks:
         intents.check_software(intent)
         intents.check_protocol(intent)
         intents.check_payloads(intent)
+        if intent.protocol == SIGN_ECDSA_1:
+            intents.check_no_downgrade(intent, self._store.peer_protocols.nodes_that_ran(SIGN_ECDSA))
+        self.check_not_ended(documents.digest)
         self._check_organisation(intent)
         self.check_time(intent)
         found = self._electorate(intent, documents, policy)
         checked = partial(CheckedRequest, intent, found.manifest, found.source_manifest, found.policy)
         if not found.voter:
             return checked(None, found.source, voter=False)
-        rule = policy.rule_for(self._wanted(intent, found.policy))
-        self._check_delay(intent, rule)
+        wanted, changes = self._wanted(intent, found.policy), pending.changes_for(self._store, intent)
+        rule = policy.rule_for(wanted)
+        rules = [rule, *pending.rules_after(changes, policy, wanted)]
+        for each in rules:
+            self._check_delay(intent, each)
+        action = max((each.action for each in rules), key=_BY_STRICTNESS.index)
         # `both` means that a person looks at this node each time.
         method, quarantined = found.own.method, found.quarantined
-        elsewhere = rule.action != ON_NODE and method != BOTH and not quarantined
+        elsewhere = action != ON_NODE and method != BOTH and not quarantined
+        elsewhere = elsewhere and not weakens_protection(self._store, intent, documents)  # R33
         alone = method == PASSKEY and intent.type in policy.passkey_alone
         return checked(
             rule,
             found.source,
             voter=True,
-            automatic=rule.action == AUTO and not quarantined and method != BOTH,
-            by_passkey=elsewhere and (alone or rule.action == BY_PASSKEY),
+            automatic=action == AUTO and not quarantined and method != BOTH,
+            by_passkey=elsewhere and (alone or action == BY_PASSKEY),
             by_code=elsewhere and intent.type != EXPORT,
+            pending=tuple(changes),
         )
+
+    def anchor(self, intent: Intent) -> Anchor:
+        """Return what this node knows of the request's vault. Raises Refusal."""
+        return chain.known_anchor(self._store.anchors, intent, self._data_key).anchor
+
+    def apply_changes(self, vault_id: str, proofs: Proofs, changes: Iterable[DecreeDocuments]) -> None:
+        """Verify and apply the governance changes that are new to this node. Raises Refusal."""
+        keep = partial(self._store.history.keep, proved=True)
+        apply_decrees(self._store.anchors, self._known, self._peers, proofs, vault_id, changes, keep)
+
+    def check_not_ended(self, digest: str) -> None:
+        """Refuse a request that the coordinator has closed in any state but Failed (R13)."""
+        if state := self._store.request_ids.final_state(digest):
+            self._check_no_veto(bytes.fromhex(digest))  # A veto is the more precise reason.
+            raise Refusal(ENDED, f"this request has ended ({state}) and never runs again: make a new one")
+
+    def check_still_valid(self, checked: CheckedRequest) -> None:
+        """Refuse the next round of a signature if this node has learned something against it since the start.
+
+        The coordinator can hold a round back for ten minutes. Raises Refusal.
+        """
+        intent, anchors = checked.intent, self._store.anchors
+        self.check_not_ended(checked.digest.hex())
+        self._check_policy_is_current(intent, self.anchor(intent))
+        if anchors.is_out_of_use(intent.vault_id, intent.target.group_id):
+            raise Refusal(
+                "source_retired", f"group {intent.target.group_id} was retired during the signature"
+            )
+        if not set(pending.changes_for(self._store, intent)) <= set(checked.pending):
+            raise Refusal("pending_change", "this node has approved a governance change during the signature")
 
     def _electorate(self, intent: Intent, documents: Documents, policy: Policy) -> _Electorate:
         if intent.sign is None or documents.certificates or documents.decrees:
@@ -208,6 +256,7 @@ class Checks:
         self._check_still_automatic(checked, policy)
         approved = self._approved(checked, start.documents)
         votes.check_votes(intent, checked.manifest, checked.policy, approved)
+        pending.check_votes_after(checked.pending, intent, checked.manifest, approved)
         votes.check_dealers(intent, start.dealers, approved)
         self._check_quarantined_start(intent, start.dealers)
         # R20: attempts only rise, at most five. Of a signature, EARLY takes the place of the first.
@@ -307,12 +356,15 @@ class Checks:
         for vote in passkeys:
             if vote.decision != APPROVE and _is_valid(vote, digest, cards):
                 news = (self._store.passkeys.keep(vote) and vote.decision == WITHDRAW) or news
+        self._check_no_veto(digest)
+        return news
+
+    def _check_no_veto(self, digest: bytes) -> None:
         for known in self._known(digest):
             if known.decision == REJECT:
                 raise Refusal("rejected", f"{known.node_id} has rejected this request: {known.reason}")
             if known.decision == WITHDRAW and known.node_id == self._own_id:
                 raise Refusal("withdrawn", "the holder of this node has taken its approval back")
-        return news
 
     def _known(self, digest: bytes) -> list[Approval | PasskeyApproval]:
         """Every decision about the request that this node keeps."""
@@ -362,9 +414,8 @@ class Checks:
         record = chain.known_anchor(anchors, intent, self._data_key)
         offered = chain.read_certificates(documents.certificates)
         proofs = Proofs(anchors, self._data_key, record.anchor, offered)
-        keep = partial(self._store.history.keep, proved=True)
-        apply_decrees(anchors, self._known, self._peers, proofs, vault_id, documents.decrees, keep)
-        anchor = chain.known_anchor(anchors, intent, self._data_key).anchor
+        self.apply_changes(vault_id, proofs, documents.decrees)
+        anchor = self.anchor(intent)
         self._check_policy_is_current(intent, anchor)
         certificate = proofs.certified(source.certificate_hash, "source_not_certified")
         chain.check_source(source, source_manifest, certificate)
@@ -484,23 +535,27 @@ class Checks:
         """Whether a request that these checks refused with a code of WAITING has waited long enough."""
         intent = Intent.parse(record.intent.encode())
         try:
-            rule = policy.rule_for(self._wanted(intent, VaultPolicy.parse(record.policy.encode())))
+            with contained():
+                rule = policy.rule_for(self._wanted(intent, VaultPolicy.parse(record.policy.encode())))
         except Refusal as refusal:
             return refusal.code != NOT_NOW
-        return self._store.now() >= self.due_at(record.digest, rule)
+        return self._store.now() >= self._due_at(intent, rule)
 
     def _check_delay(self, intent: Intent, rule: Rule) -> None:
         """R17: time for the holders to object before this node agrees."""
-        due = self.due_at(intent.digest().hex(), rule)
+        due = self._due_at(intent, rule)
         if self._store.now() < due:
             raise Refusal(DELAYED, f"the rule here waits until {utc(due)} before it agrees (R17)")
 
-    def due_at(self, digest: str, rule: Rule) -> int:
+    def _due_at(self, intent: Intent, rule: Rule) -> int:
         """When the rule's delay is over, Unix milliseconds; counted from when the request was first shown."""
-        record = self._store.requests.get(digest)
+        record = self._store.requests.get(intent.digest().hex())
         # What could not be read yet was shown to nobody.
         first_seen = record.received_at if record and record.manifest else self._store.now()
-        return first_seen + rule.delay * 1000
+        # A policy change lifts the freezes that are older than its not-before time. If a node approved it
+        # ahead of that time, the change would also lift a freeze that came after the approval.
+        earliest = intent.not_before if intent.type == POLICY_CHANGE else 0
+        return max(first_seen + rule.delay * 1000, earliest)
 
     def _check_quarantine(self, intent: Intent, manifest: Manifest) -> bool:
         """Whether this node's share sets are older than its peers' (R30): then it may receive, not deal."""

@@ -148,7 +148,7 @@ def _waiting(node: Node) -> RequestRecord:
 
 def _look_for(node: Node, text: str) -> RequestRecord:
     """As `_find`, but asks the coordinator first where the running node has not heard of it yet."""
-    if not node.store.requests.find(text) and node.store.setting("coordinator"):
+    if not node.store.request_ids.matching(text) and node.store.setting("coordinator"):
         with suppress(TransportError):
             node.take_in_requests()
     return _find(node.store, text)
@@ -156,14 +156,17 @@ def _look_for(node: Node, text: str) -> RequestRecord:
 
 def _find(store: Store, text: str) -> RequestRecord:
     """The one request that the operator means. Raises NodeError unknown_request or ambiguous_request."""
-    found = store.requests.find(text)
+    found = store.request_ids.matching(text)
     if not found:
         raise NodeError("unknown_request", f"this node knows no request {text}")
     if len(found) > 1:
         raise NodeError(
             "ambiguous_request", f"{len(found)} requests begin with {text}: give the whole digest"
         )
-    return found[0]
+    record = store.requests.get(found.pop())
+    if record is None:
+        raise NodeError("unknown_request", f"request {text} has ended, and this node no longer has its text")
+    return record
 
 
 def _deliver(node: Node, done: str) -> None:

@@ -19,7 +19,8 @@ from wire.manifest import MAX_PARTICIPANTS
 from wire.node_request import MAX_PEERS
 from wire.passkey import PasskeyApproval
 from wire.policy import VaultPolicy
-from wire.record import Form, HexHash, Record, integer, several, text, texts
+from wire.policy_statement import MAX_GROUPS, PolicyStatement
+from wire.record import Form, Hash, HexHash, Record, integer, several, text, texts
 from wire.signed_request import SignedRequest
 
 R = TypeVar("R", bound=Record)
@@ -265,6 +266,8 @@ class Answer(Said):
     # Sites of 0.1.0 know none.
     codes: Annotated[tuple[GivenCode, ...], replace(several(GivenCode, _MAX_ITEMS), sparse=True)] = ()
     freezes: Annotated[tuple[ShownFreeze, ...], replace(several(ShownFreeze, _MAX_ITEMS), sparse=True)] = ()
+    # Ids of vaults with governance changes or policy statements that this node has not fetched.
+    policy_news: Annotated[tuple[str, ...], replace(texts(max_length=_MAX_ITEMS), sparse=True)] = ()
     errors: Annotated[tuple[ItemError, ...], several(ItemError, _MAX_ITEMS)] = ()
     # The next checkpoint of the coordinator's audit log.
     audit: ShownCheckpoint | None = None
@@ -280,6 +283,34 @@ class News(Answer):
     DEFAULTS: ClassVar[bool] = True
 
     look: Annotated[bool, Form(Fields.boolean)] = False
+
+
+@dataclass(frozen=True)
+class ShownGroup(Said):
+    """The roster of a group's latest share set."""
+
+    manifest: Annotated[str, text(max_length=_MAX_MANIFEST)]
+    certificate_hash: Hash
+
+
+def _statements(fields: Fields, name: str) -> tuple[PolicyStatement, ...]:
+    return tuple(_good(PolicyStatement, fields.list(name, max_length=_MAX_ITEMS)))
+
+
+@dataclass(frozen=True)
+class PolicyNews(Said):
+    """The response to a policy statement.
+
+    decrees: the governance changes that the node lacks, the oldest first; groups: every group that can sign;
+    certificates: lead from both to the trust anchor; statements: of the other nodes.
+    """
+
+    NAME = "answer"
+
+    certificates: _Certificates
+    decrees: Annotated[tuple[DecreeDocuments, ...], several(DecreeDocuments, _MAX_DECREES)]
+    groups: Annotated[tuple[ShownGroup, ...], several(ShownGroup, MAX_GROUPS)]
+    statements: Annotated[tuple[PolicyStatement, ...], Form(_statements)]
 
 
 @dataclass(frozen=True)

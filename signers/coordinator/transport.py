@@ -20,6 +20,7 @@ from signers.coordinator.answers import (
     Enrolment,
     News,
     Peer,
+    PolicyNews,
     read_introductions,
     read_lacking,
 )
@@ -31,12 +32,13 @@ from wire.freeze import Freeze
 from wire.identity import HolderCard
 from wire.introduction import Introduction
 from wire.node_request import sign_request
+from wire.policy_statement import PolicyStatement
 
 T = TypeVar("T")
 
 ENROL_PATH, PEERS_PATH, SYNC_PATH = "/node/v1/enrol", "/node/v1/peers", "/node/v1/sync"
 HISTORY_PATH, FREEZE_PATH, ANCHOR_PATH = "/node/v1/history", "/node/v1/freeze", "/node/v1/anchor"
-INTRODUCTIONS_PATH = "/node/v1/introductions"
+INTRODUCTIONS_PATH, POLICIES_PATH = "/node/v1/introductions", "/node/v1/policies"
 ITEMS_PATH, STREAM_PATH = "/node/v1/items", "/node/v1/stream"
 # A round in which 14 others send what 64 ECDSA signatures take; a longer answer is dropped unread (N06).
 MAX_ANSWER_BYTES = 52 << 20
@@ -78,6 +80,9 @@ class Transport(Protocol):
 
     def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
         """Hand in own words; what others say for the requests `digests`. Raises TransportError."""
+
+    def policies(self, statement: PolicyStatement) -> PolicyNews:
+        """Send this node's policy statement, and return the news of its vault. Raises TransportError."""
 
 
 class JsonClient:
@@ -183,6 +188,11 @@ class HttpTransport:
             "digests": list(digests),
         }
         return read_answer(self.call(INTRODUCTIONS_PATH, body, 0), read_introductions)
+
+    def policies(self, statement: PolicyStatement) -> PolicyNews:
+        return read_answer(
+            self.call(POLICIES_PATH, {"statement": statement.to_json()}, 0), PolicyNews.from_json
+        )
 
     def beginning(self, vault_id: str) -> Beginning:
         """How a vault began, as the coordinator says. Raises TransportError."""

@@ -14,6 +14,7 @@ from signers.errors import NodeError, Refusal
 from signers.store.database import Database, Row
 from signers.store.freezes import Freezes
 from signers.store.outcome import expected_keys
+from signers.store.pending_changes import PendingChanges
 from signers.store.pins import Words
 from signers.store.rows import insert, put
 from signers.store.sealing import DataKey
@@ -58,6 +59,8 @@ class Anchors:
 
     def __init__(self, database: Database) -> None:
         self._database = database
+        # Vaults of which this process has learned something since signers.vault.policy_sync last looked.
+        self.changed: set[str] = set()
 
     def get(self, vault_id: str, data_key: DataKey) -> AnchorRecord | None:
         """The anchor of a vault, authenticated. Raises Refusal anchor_tampered."""
@@ -73,6 +76,11 @@ class Anchors:
         """All anchors as written; not authenticated, for display only."""
         rows = self._database.rows(f"SELECT {_COLUMNS} FROM anchors ORDER BY vault_id")  # noqa: S608
         return [_record(row) for row in rows]
+
+    def unauthenticated(self, vault_id: str) -> Anchor | None:
+        """Return the anchor of a vault as it is stored, for display only."""
+        rows = self._database.rows("SELECT anchor FROM anchors WHERE vault_id = ?", (vault_id,))
+        return Anchor.parse(rows[0][0].encode()) if rows else None
 
     def pin(
         self, anchor: Anchor, *, checked_how: str, pinned_by: str, pinned_at: int, data_key: DataKey
@@ -104,8 +112,10 @@ class Anchors:
 
     def change_policy(self, intent: Intent, data_key: DataKey) -> None:
         """The policy that the holders have approved is in force (R12), and no earlier freeze is."""
-        Freezes(self._database).lift(intent.vault_id, intent.not_before)
-        self._change(intent, data_key, policy_hash=intent.new_policy_hash)
+        with self._database.transaction():
+            Freezes(self._database).lift(intent.vault_id, intent.not_before)
+            PendingChanges(self._database).verified(intent)
+            self._change(intent, data_key, policy_hash=intent.new_policy_hash)
 
     def move_main(self, intent: Intent, data_key: DataKey) -> None:
         """The target group is Main, as the holders have approved (R16)."""
@@ -113,6 +123,7 @@ class Anchors:
             record = self.get(intent.vault_id, data_key)
             if record is not None and intent.original_main:
                 self.note_former_main(intent.vault_id, record.anchor.main_group_id, intent.original_main)
+            PendingChanges(self._database).verified(intent)
             self._change(intent, data_key, main_group_id=intent.target.group_id, main_since=intent.not_before)
 
     def note_former_main(self, vault_id: str, group_id: str, outcome: str) -> None:
@@ -136,6 +147,7 @@ class Anchors:
         anchor = record.anchor
         row = vars(record) | {"anchor": anchor.encode().decode(), "mac": record.mac(data_key)}
         put(self._database, "anchors", "vault_id", {"vault_id": anchor.vault_id, **row})
+        self.changed.add(anchor.vault_id)
 
     # certified share sets
 
@@ -157,6 +169,7 @@ class Anchors:
             "mac": _certificate_mac(data_key, vault_id, group_id, encoded),
         }
         put(self._database, "certificates", "hash", row)
+        self.changed.add(vault_id)
 
     def certificate(self, certificate_hash: bytes, data_key: DataKey) -> Certificate | None:
         """A trusted certificate, authenticated. Raises Refusal anchor_tampered."""
@@ -175,17 +188,29 @@ class Anchors:
         )
         return NewestSet(rows[0][0], rows[0][1]) if rows else None
 
+    def newest_certificate(self, group_id: str) -> Certificate | None:
+        """Return the certificate of the group's latest known set; not authenticated, for display only."""
+        sql = "SELECT certificate FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1"
+        return next((_parsed(encoded) for (encoded,) in self._database.rows(sql, (group_id,))), None)
+
+    def is_out_of_use(self, vault_id: str, group_id: str) -> bool:
+        """Return whether the group's latest known set was retired without a successor."""
+        newest = self.newest(group_id)
+        return newest is not None and self.is_retired(vault_id, group_id, newest.epoch)
+
     def trusted(self, data_key: DataKey) -> list[tuple[str, str, bytes]]:
         """(vault id, group id, encoded certificate) of all, authenticated. Raises Refusal anchor_tampered."""
         rows = self._database.rows("SELECT hash FROM certificates ORDER BY vault_id, group_id, epoch")
         return [known for row in rows if (known := self._known(row[0], data_key)) is not None]
 
+    def groups(self, vault_id: str) -> list[str]:
+        """Return the ids of the vault's groups of which this node knows a certified set."""
+        sql = "SELECT DISTINCT group_id FROM certificates WHERE vault_id = ? AND group_id <> ''"
+        return sorted(group_id for (group_id,) in self._database.rows(sql, (vault_id,)))
+
     def holders(self, vault_id: str, data_key: DataKey) -> set[str]:
         """Node ids of who holds a certified set of the vault, as far as this node knows."""
-        rows = self._database.rows(
-            "SELECT DISTINCT group_id FROM certificates WHERE vault_id = ? AND group_id <> ''", (vault_id,)
-        )
-        newest = [(group_id, self.newest(group_id)) for (group_id,) in rows]
+        newest = [(group_id, self.newest(group_id)) for group_id in self.groups(vault_id)]
         sets = (
             self.certificate(each.certificate_hash, data_key)
             for group_id, each in newest
@@ -235,6 +260,7 @@ class Anchors:
         for each in sets:
             row = {"vault_id": vault_id, "group_id": each.group_id, "epoch": each.epoch}
             put(self._database, "retired", "vault_id, group_id", row, where="retired.epoch < excluded.epoch")
+            self.changed.add(vault_id)
 
     def retire_group(self, vault_id: str, group_id: str) -> None:
         """Retire every share set of a group, including sets that this node has not seen."""

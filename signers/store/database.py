@@ -27,6 +27,7 @@ _READS = re.compile(r"\b(?:FROM|JOIN)\s+(\w+)")
 # Tables about single requests and sessions, and what is looked up anew each time.
 _BESIDE = frozenset(
     {
+        "approved_payments",
         "audit_words",
         "bans",
         "decisions",
@@ -34,10 +35,14 @@ _BESIDE = frozenset(
         "incoming",
         "letters",
         "log",
+        "notices",
         "outgoing",
         "passkey_counters",
         "passkey_votes",
         "payments",
+        "peer_protocols",
+        "policy_status",
+        "request_ids",
         "requests",
         "sessions",
         "settings",

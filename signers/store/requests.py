@@ -84,13 +84,6 @@ class Requests:
     def get(self, digest: str) -> RequestRecord | None:
         return next(iter(select(self._database, RequestRecord, "requests WHERE digest = ?", digest)), None)
 
-    def find(self, text: str) -> list[RequestRecord]:
-        """Requests by request id, digest or the digest's beginning (8 digits or more), as people type it."""
-        text = "".join(text.split()).lower()
-        source = """requests WHERE request_id = ?
-            OR (LENGTH(?) >= 8 AND SUBSTR(digest, 1, LENGTH(?)) = ?) ORDER BY received_at"""
-        return select(self._database, RequestRecord, source, text, text, text, text)
-
     def all(self, *, open_only: bool = True) -> list[RequestRecord]:
         """Those that the coordinator has not closed, or every one."""
         if not open_only:

@@ -213,6 +213,28 @@ _SIGNED_REQUESTS = (
         requester TEXT NOT NULL, external_id TEXT NOT NULL, payments_hash TEXT NOT NULL,
         request_id TEXT NOT NULL, PRIMARY KEY (requester, external_id))""",
 )
+# Which digest each request id stands for, and whether the request has ended for good (request_ids.py).
+_REQUEST_IDS = (
+    "CREATE TABLE request_ids (request_id TEXT PRIMARY KEY, digest TEXT NOT NULL, final_state TEXT NOT NULL)",
+    "CREATE INDEX request_ids_by_digest ON request_ids (digest)",
+    """INSERT INTO request_ids SELECT request_id, digest, CASE
+        WHEN code = 'already_ended' THEN 'ended'
+        WHEN state IN ('open', 'Failed', 'AwaitingApproval') THEN '' ELSE state END
+        FROM requests WHERE request_id <> '' ORDER BY received_at ON CONFLICT DO NOTHING""",
+)
+# See pending_changes.py, approved_payments.py, notices.py, peer_protocols.py and policy_status.py.
+_OWN_KNOWLEDGE = (
+    """CREATE TABLE pending_changes (
+        digest TEXT PRIMARY KEY, vault_id TEXT NOT NULL, request_id TEXT NOT NULL, outcome TEXT NOT NULL,
+        intent TEXT NOT NULL, new_policy TEXT NOT NULL, main_group_id TEXT NOT NULL)""",
+    """CREATE TABLE approved_payments (
+        payment TEXT NOT NULL, digest TEXT NOT NULL, time BIGINT NOT NULL, PRIMARY KEY (payment, digest))""",
+    "CREATE INDEX approved_payments_by_time ON approved_payments (time)",
+    "CREATE TABLE notices (key TEXT PRIMARY KEY, text TEXT NOT NULL, time BIGINT NOT NULL)",
+    """CREATE TABLE peer_protocols (
+        protocol TEXT NOT NULL, node_id TEXT NOT NULL, PRIMARY KEY (protocol, node_id))""",
+    "CREATE TABLE policy_status (vault_id TEXT PRIMARY KEY, statement TEXT NOT NULL, gaps TEXT NOT NULL)",
+)
 STEPS = (
     Step("0.1.0", _RELEASED, only_adds=True),
     Step("0.2.0", (_HISTORY,), only_adds=True),
@@ -225,6 +247,8 @@ STEPS = (
     Step("0.2.0", _BY_DELIVERY, only_adds=True),
     Step("0.2.0", _PENDING_PAIRS, only_adds=True),
     Step("0.3.0", _SIGNED_REQUESTS, only_adds=True),
+    Step("0.3.0", _REQUEST_IDS, only_adds=True),
+    Step("0.3.0", _OWN_KNOWLEDGE, only_adds=True),
 )
 
 # Which steps a database has had. only_adds: 1 or 0, for programs that do not know the step.

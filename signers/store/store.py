@@ -12,6 +12,7 @@ import product
 from signers.errors import NodeError, plain, utc
 from signers.store import bans, schema
 from signers.store.anchors import Anchors
+from signers.store.approved_payments import ApprovedPayments
 from signers.store.audit_watch import AuditWords
 from signers.store.cards import SeenCards
 from signers.store.database import Database
@@ -19,10 +20,15 @@ from signers.store.evidence import Evidence
 from signers.store.freezes import Freezes
 from signers.store.history import History
 from signers.store.introductions import Introductions
+from signers.store.notices import Notices
 from signers.store.passkey_votes import PasskeyVotes
 from signers.store.payments import Payments
+from signers.store.peer_protocols import PeerProtocols
+from signers.store.pending_changes import PendingChanges
 from signers.store.pins import Pins
+from signers.store.policy_status import PolicyStatuses
 from signers.store.private_keys import PrivateKeys
+from signers.store.request_ids import RequestIds
 from signers.store.requests import Requests
 from signers.store.rows import insert, put, select
 from signers.store.sealing import KdfCost, Keyring
@@ -82,6 +88,12 @@ class Store:
         self.payments = Payments(database)
         self.signed_requests = SignedRequests(database)
         self.introductions = Introductions(database)
+        self.request_ids = RequestIds(database)
+        self.pending_changes = PendingChanges(database)
+        self.approved_payments = ApprovedPayments(database)
+        self.policy_status = PolicyStatuses(database)
+        self.notices = Notices(database)
+        self.peer_protocols = PeerProtocols(database)
         self.unsent = Unsent(database)
         self._high_water = self._written = int(self.setting(HIGH_WATER) or 0)
 

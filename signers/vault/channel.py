@@ -20,7 +20,12 @@ def sender(address: str) -> Callable[[str], None]:
     apprise's, such as mailtos://.... Neither the address nor what it answers is ever shown: there may be a
     password in it. The sender raises NodeError not_sent. Raises NodeError: bad_channel, apprise_missing.
     """
-    scheme = urlsplit(address).scheme.lower()
+    try:
+        scheme = urlsplit(address).scheme.lower()
+    except ValueError:
+        raise NodeError(
+            "bad_channel", "the address is not a valid URL: write [ as %5B and ] as %5D"
+        ) from None
     if scheme == "https" or (scheme == "http" and is_loopback(address)):
         return lambda text: _post(address, text)
     if scheme in ("", "http"):

@@ -5,13 +5,15 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from signers.checks import CheckedRequest, Checks
-from signers.checks.judge import WAITING
+from signers.checks.intent import parse_intent
+from signers.checks.judge import ENDED, WAITING
 from signers.checks.policy import Policy
 from signers.checks.roster import UNPINNED
 from signers.checks.votes import readable_decisions
 from signers.coordinator.answers import Documents
-from signers.errors import NodeError, Refusal, plain
+from signers.errors import NodeError, Refusal, contained, plain
 from signers.store.identity import Identity
+from signers.store.request_ids import MAY_REOPEN
 from signers.store.requests import (
     ASK,
     AUTO,
@@ -28,20 +30,16 @@ from signers.store.requests import (
 )
 from signers.store.store import Store
 from signers.store.unsent import REFUSAL
+from signers.vault import notices, standing
+from signers.vault.describe import describe
 from signers.vault.introducing import Introducing
 from signers.vault.runner import Runner
 from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
-from wire.canonical import CanonicalError
-from wire.fields import WireError
-from wire.intent import Intent
+from wire.intent import DECREE_TYPES, RECOVERY, Intent
 from wire.manifest import Manifest
 
 log = logging.getLogger("quorate.node")
 
-# The code of a refusal: the request had ended before.
-ENDED = "already_ended"
-# How the coordinator calls the one end after which a request may be open again: a retry.
-_MAY_RETURN = "Failed"
 _MAX_REASON = 500
 _UNREAD = Documents("", "", "", "", "")
 
@@ -65,6 +63,7 @@ class Decisions:
         """Every check once more, now. Raises Refusal."""
         if not record.intent:
             raise Refusal(record.code, record.message)  # its text could not be read, and was not kept
+        self._bind(record.documents())
         checked = self._checks.request(record.documents(), policy)
         self._checks.keep_rejections(checked.manifest, checked.source_manifest, checked.digest)
         return checked
@@ -74,6 +73,9 @@ class Decisions:
         checked = self.check(record, policy)
         if not checked.voter:
             raise Refusal("no_vote", "this node is only told of this request: there is nothing to approve")
+        # The holder cannot have seen a request that this node fails to describe.
+        with contained():
+            describe(standing.shown(self._store, record))
         with self._store.database.transaction():
             # A refusal that the operator has put right since is not reported any more.
             self._store.requests.save(replace(record, verdict=ASK, code="", message=""))
@@ -160,7 +162,7 @@ class Decisions:
         if known.state == OPEN:
             return
         # What the coordinator has lost and this node can prove it takes back (signers.vault.handing_back).
-        comes_back = known.state == _MAY_RETURN or known.digest in self._store.history.digests()
+        comes_back = known.state in MAY_REOPEN or known.digest in self._store.history.digests()
         with self._store.database.transaction():
             self._store.requests.open_again(known.digest)
             if not comes_back and known.verdict != NOTICE:
@@ -180,7 +182,7 @@ class Decisions:
     def review(self, policy: Policy) -> None:
         """Judge refused requests again when rules, pins or anchors have changed, or their time has come."""
         store = self._store
-        kept = (store.pins, store.anchors, store.freezes, store.introductions)
+        kept = (store.pins, store.anchors, store.freezes, store.introductions, store.pending_changes)
         seen = (policy, *(each.revision() for each in kept))
         changed, self._seen = seen != self._seen, seen
         if not self._store.requests.any_refused():
@@ -206,6 +208,7 @@ class Decisions:
         digest = documents.digest
         own = self._store.requests.own_decision(digest, self._identity.node_id)
         try:
+            self._bind(documents)
             checked = self._checks.request(documents, policy)
             if own is not None and own.decision == REJECT:
                 raise Refusal("rejected", "the operator of this node rejected the request")  # R13
@@ -217,6 +220,7 @@ class Decisions:
             self._store.log(refusal.code, f"request {digest}: {refusal.message}")
             self._save(digest, documents, REFUSED, refusal)
             _log_refusal(digest, refusal)
+            self._notify(digest)
             if refusal.code == UNPINNED:
                 # Of some of the new members others may need this node's word.
                 self._introducing.consider(documents)
@@ -230,6 +234,7 @@ class Decisions:
             if approves:
                 self._approve(checked, RULE)
             if verdict == NOTICE:
+                self._notify(digest)
                 intent = checked.intent
                 self._store.log(
                     f"{intent.type.lower()}_notice",
@@ -245,6 +250,27 @@ class Decisions:
         )
         return checked if approves else None
 
+    def _bind(self, documents: Documents) -> None:
+        """Refuse a request whose id this node has seen with another digest (R10). Raises Refusal."""
+        with contained():
+            request_id = parse_intent(documents.intent).request_id
+        if not self._store.request_ids.bind(request_id, documents.digest):
+            raise Refusal(
+                "request_id_reused",
+                f"the coordinator has shown this node another request with the id {request_id}",
+            )
+
+    def _notify(self, digest: str) -> None:
+        """Queue a notice if the holder must hear of a request that asks for no approval now (R17)."""
+        record = self._store.requests.get(digest)
+        if record is None or not record.manifest:
+            return
+        # A holder who also votes on the Recovery is otherwise asked only when the delay is over.
+        is_recovery = Intent.parse(record.intent.encode()).type == RECOVERY
+        holds_share = any(each.vault_id == record.vault_id for each in self._store.shares.active())
+        if record.verdict == NOTICE or (is_recovery and holds_share):
+            notices.takeover(self._store, record)
+
     def _approve(self, checked: CheckedRequest, origin: str) -> Approval:
         known = self._store.requests.own_decision(checked.digest.hex(), self._identity.node_id)
         if known is not None:
@@ -257,18 +283,29 @@ class Decisions:
             # A clock that is a little slow must not make an approval older than the request.
             time=max(self._store.now(), checked.intent.not_before),
         ).signed_by(self._identity.sign)
-        self._store.requests.add_decision(approval, origin)
+        with self._store.database.transaction():
+            self._store.requests.add_decision(approval, origin)
+            self._store.approved_payments.add(checked.intent, approval.time)
+            if checked.intent.type in DECREE_TYPES:
+                self._restrict(checked.intent)
         return approval
+
+    def _restrict(self, intent: Intent) -> None:
+        """Hold this node to a governance change from the moment of its approval (signers.checks.pending)."""
+        record = self._store.requests.get(intent.digest().hex())
+        anchor = self._checks.anchor(intent)
+        self._store.pending_changes.add(intent, record.new_policy if record else "", anchor.main_group_id)
 
     def _save(self, digest: str, documents: Documents, verdict: str, refusal: Refusal | None = None) -> None:
         """Keep a request and what this node makes of it."""
         known = self._store.requests.get(digest)
         kept, request_id, vault_id, group_id = documents, "", "", ""
         try:
-            intent = Intent.parse(documents.intent.encode())
-            request_id, vault_id, group_id = intent.request_id, intent.vault_id, intent.target.group_id
-            Manifest.parse(documents.manifest.encode())
-        except (CanonicalError, WireError):
+            with contained():
+                intent = Intent.parse(documents.intent.encode())
+                request_id, vault_id, group_id = intent.request_id, intent.vault_id, intent.target.group_id
+                Manifest.parse(documents.manifest.encode())
+        except Refusal:
             kept = _UNREAD  # nobody can approve what does not parse, so its text is not kept
         self._store.requests.save(
             RequestRecord(

@@ -9,6 +9,7 @@ from mnemonic import Mnemonic
 
 from mpc.bip445 import tweaked_key
 from mpc.xpub import path_text
+from signers.checks.context import parsed
 from signers.coordinator.answers import Documents
 from signers.errors import plain, utc
 from signers.store.pins import Pin
@@ -20,7 +21,7 @@ from wire.electorate import SOURCE, votes
 from wire.intent import Intent
 from wire.introduction import Introduction
 from wire.manifest import Manifest
-from wire.meaning import JOINS, LEAVES, Meaning
+from wire.meaning import JOINS, LEAVES, Context, Meaning
 from wire.payloads import Reading
 from wire.policy import VaultPolicy
 from wire.scripts import scripts
@@ -38,23 +39,15 @@ def digest_words(digest: bytes) -> str:
     return Mnemonic("english").to_mnemonic(digest[:16])
 
 
-def describe(
-    documents: Documents,
-    pins: Mapping[str, Pin],
-    own_id: str,
-    replaced: Iterable[Intent] = (),
-    introduced: Iterable[Introduction] = (),
-    requester: str = "",
-) -> str:
-    """What the request would do, for the person who decides.
+def describe(request: "ShownRequest", replaced: Iterable[Intent] = (), requester: str = "") -> str:
+    """Return what the request would do, for the command line and the node's page.
 
-    replaced: what this node has signed before in its place; introduced: what others say of its holders;
-    requester: whose signed request this node has verified. Raises CanonicalError or WireError.
+    replaced: what this node has signed before in its place; requester: whose signed request it has verified.
     """
-    request = ShownRequest.of(documents, pins, own_id, introduced)
     intent, said = request.intent, request.said
     lines = [
         *_lines(f"{intent.type}: {said.sentence}"),
+        *(line for each in request.warnings for line in _lines(f"  {each}")),
         *(line for each in replaced for line in _replaced(request, each)),
         *_messages(request),
         *_whole_key(request),
@@ -87,7 +80,7 @@ def describe(
 
 @dataclass(frozen=True)
 class ShownRequest:
-    """What the documents say, and how the operator calls the nodes."""
+    """What the documents say, and how the operator calls the nodes. warnings: from the node's own records."""
 
     intent: Intent
     manifest: Manifest
@@ -97,6 +90,7 @@ class ShownRequest:
     pins: Mapping[str, Pin]
     own_id: str
     introduced: tuple[Introduction, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     @classmethod
     def of(
@@ -105,25 +99,12 @@ class ShownRequest:
         pins: Mapping[str, Pin],
         own_id: str,
         introduced: Iterable[Introduction] = (),
+        context: Context | None = None,
     ) -> "ShownRequest":
-        source, new_policy = documents.source_manifest, documents.new_policy
-        parsed = meaning.Documents(
-            Intent.parse(documents.intent.encode()),
-            Manifest.parse(documents.manifest.encode()),
-            Manifest.parse(source.encode()) if source else None,
-            VaultPolicy.parse(documents.policy.encode()),
-            VaultPolicy.parse(new_policy.encode()) if new_policy else None,
-        )
-        said = meaning.meaning(parsed)
+        found = parsed(documents, context or Context())
+        said = meaning.meaning(found)
         return cls(
-            parsed.intent,
-            parsed.manifest,
-            parsed.policy,
-            said,
-            parsed.book,
-            pins,
-            own_id,
-            tuple(introduced),
+            found.intent, found.manifest, found.policy, said, found.book, pins, own_id, tuple(introduced)
         )
 
     def name(self, node_id: str) -> str:

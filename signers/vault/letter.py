@@ -1,55 +1,98 @@
-"""What a node writes to its holder about a request: its own reading, short enough for a phone (R33)."""
+"""The text of a notification about a request: the node's own description, short enough for a phone (R33)."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import chain
 
 from signers.errors import plain
 from signers.vault.describe import ShownRequest
-from wire.effects.effect import Text
+from wire.effects.effect import Allow, Pay, Text
 from wire.effects.words import MAX_SAID, is_clear, sentence
-from wire.meaning import JOINS, LEAVES, Change
+from wire.meaning import JOINS, LEAVES, LOOKALIKE, Change
 
-# What push services carry without cutting it (ntfy: 4,096 bytes), with room for code and link.
-_MAX_BYTES = 3500
+# ntfy turns a longer message into an attachment, or refuses it.
+MAX_NOTIFICATION_BYTES = 4096
+# The rest is for the approval code, the advice and the link.
+_MAX_BYTES = 3300
+# Of a text that is too long, the summary keeps this much, and each warning this much.
+_SUMMARY_BYTES, _WARNING_BYTES = 500, 400
+_ELLIPSIS = " ..."
 
 
 @dataclass(frozen=True)
 class Letter:
-    """text: all that the request would do; doubt: why a code from a phone is not enough, "" if it is."""
+    """text: fits a notification; doubt: why a code from a phone is not enough to approve, "" if it is."""
 
     text: str
     doubt: str
 
 
 def letter(request: ShownRequest) -> Letter:
-    """doubt: what a person could not judge by the text alone, or what leaves less protection."""
     said = request.said
     effects = list(chain.from_iterable(each.effects for each in request.intent.readings))
-    lines = [said.sentence]
+    details = []
     if len(effects) > MAX_SAID:
-        # The sentence leaves some out.
-        lines += [f"* {sentence(each, request.book)}" for each in effects]
-    lines += [f"> {line}" for each in effects if isinstance(each, Text) for line in _lines(each.text)]
-    lines += [
-        f"LESS STANDS IN THE WAY: {each.what}: {each.before} -> {each.after}" for each in _alarms(request)
-    ]
+        # The summary leaves some out.
+        details += [f"* {sentence(each, request.book)}" for each in effects]
+    details += [f"> {line}" for each in effects if isinstance(each, Text) for line in _lines(each.text)]
+    details += [_change(each) for each in said.changes if not each.alarm]
     for fate, words in ((JOINS, "Gets a share"), (LEAVES, "Loses its share")):
         names = [_name(request, each.node_id) for each in said.members if each.fate == fate]
-        lines += [f"{words}: {', '.join(names)}"] if names else []
-    lines += [f"Mind: {each}" for each in said.cautions]
-    text = "\n".join(lines)
+        details += [f"{words}: {', '.join(names)}"] if names else []
+    alarms = [each for each in said.changes if each.alarm]
+    cautions = [*request.warnings, *(f"Mind: {each}" for each in said.cautions)]
+    text = "\n".join([said.sentence, *map(_change, alarms), *details, *cautions])
     doubt = ""
-    if _alarms(request):
+    if len(text.encode()) > _MAX_BYTES:
+        addresses = {each.to for each in effects if isinstance(each, Pay)}
+        addresses |= {each.spender for each in effects if isinstance(each, Allow)}
+        if count := sum(request.book.alike(each) is not None for each in addresses):
+            cautions.append(f"Mind: {count} of the addresses only look like entries of the address book.")
+        doubt, text = "it is too long for this message", _abridged(said.sentence, cautions, alarms)
+    if alarms:
         doubt = "less would stand between the key and its misuse"
     elif not all(map(is_clear, effects)):
         doubt = "nobody can tell all that it does"
-    elif len(text.encode()) > _MAX_BYTES:
-        doubt, text = "it is too long for this message", said.sentence[: _MAX_BYTES // 4] + " ..."
     return Letter(text, doubt)
 
 
-def _alarms(request: ShownRequest) -> list[Change]:
-    return [each for each in request.said.changes if each.alarm]
+def _abridged(summary: str, cautions: Sequence[str], alarms: Sequence[Change]) -> str:
+    """Return the summary and the warnings without the details.
+
+    An address book can have 200 new entries, each with an alarm. These come last, and the ones that find no
+    room are counted.
+    """
+    ordered = sorted(alarms, key=lambda each: (each.in_book, LOOKALIKE not in each.after))
+    others = [_change(each) for each in ordered if not each.in_book]
+    warnings = [*others, *dict.fromkeys(cautions)]
+    entries = [_change(each) for each in ordered if each.in_book]
+    end = "This message is shortened. Your node shows the whole request."
+    room = _MAX_BYTES - _SUMMARY_BYTES - len(end) - 200
+    # Each warning gets an equal part, so that none is lost.
+    each_size = min(_WARNING_BYTES, room // max(len(warnings), 1) - 1)
+    lines = [shortened(each, each_size) for each in warnings]
+    room -= sum(len(each.encode()) + 1 for each in lines)
+    while entries and (room := room - len(entries[0].encode()) - 1) >= 0:
+        lines.append(entries.pop(0))
+    if entries:
+        lookalikes = sum(LOOKALIKE in each for each in entries)
+        lines.append(
+            f"LESS STANDS IN THE WAY: {len(entries)} more new or changed entries of the address book"
+            + (f", of which {lookalikes} look like a known address." if lookalikes else ".")
+        )
+    return "\n".join([shortened(summary, _SUMMARY_BYTES), *lines, end])
+
+
+def shortened(text: str, size: int) -> str:
+    """Return the text, cut to at most `size` bytes of UTF-8."""
+    data = text.encode()
+    if len(data) <= size:
+        return text
+    return data[: size - len(_ELLIPSIS)].decode(errors="ignore") + _ELLIPSIS
+
+
+def _change(change: Change) -> str:
+    return f"{'LESS STANDS IN THE WAY: ' * change.alarm}{change.what}: {change.before} -> {change.after}"
 
 
 def _name(request: ShownRequest, node_id: str) -> str:

@@ -16,18 +16,20 @@ from signers.store import audit_watch, cards
 from signers.store.database import TakenOver, open_database
 from signers.store.identity import Identity
 from signers.store.outcome import HeldKey, held_key
+from signers.store.pending_changes import PendingChange
 from signers.store.pins import Pin
 from signers.store.requests import RequestRecord
 from signers.store.sealing import DataKey, KdfCost, Keyring, Secret
 from signers.store.sessions import RUNNING
 from signers.store.store import Store
-from signers.vault import joining
+from signers.vault import joining, notices
 from signers.vault.decisions import Decisions
 from signers.vault.following import Following
 from signers.vault.handing_back import HandingBack
 from signers.vault.introducing import Introducing
 from signers.vault.listening import Listening
 from signers.vault.outbox import CARD_DELIVERED, Outbox
+from signers.vault.policy_sync import PolicySync
 from signers.vault.runner import Runner
 from signers.vault.signing import Signing
 from signers.vault.starting import Starting
@@ -81,6 +83,7 @@ class Node:
         self.starting = Starting(store, self.checks, self.decisions, self.runner, self.signing)
         self.following = Following(store, self.checks, self.decisions, self.identity.node_id)
         self.telling = Telling(store, self.identity, data_key, self.decisions)
+        self.policy_sync = PolicySync(store, self.identity, data_key, self.checks)
         self.handing_back = HandingBack(store)
         self.policy_path = state_dir / POLICY_FILE
         self._policy: Policy | None = None
@@ -205,6 +208,14 @@ class Node:
         """The operator takes the approval back (R13)."""
         return self.decisions.withdraw(record, reason)
 
+    def lift_restriction(self, change: PendingChange) -> None:
+        """End the restriction of an unverified governance change, because the holder says so (R12)."""
+        with self.store.database.transaction():
+            self.store.pending_changes.lift(change.digest)
+            self.store.log(
+                "restriction_lifted", f"the holder lifted the restriction of request {change.request_id}"
+            )
+
     def freeze(self, vault_id: str, reason: str) -> Freeze:
         """The operator stops a vault: here at once, elsewhere when the coordinator passes it on.
 
@@ -268,12 +279,13 @@ class Node:
         self.decisions.review(policy)
         if heard := self.introducing.exchange(self.transport, policy):
             self.decisions.review(policy)
+        notices.check_expired_changes(self.store)
         telling = self.telling.tell(policy)
         self.runner.enforce_deadlines()
         self.signing.enforce_deadlines()
         self.runner.erase_due(self.signing.forget)
         outbox = Outbox.collect(self.store, self.signing)
-        if outbox.more:
+        if outbox.more or self.policy_sync.has_more:
             wait_ms = 0
         elif telling or self.store.requests.any_refused():
             wait_ms = min(wait_ms, _SHORT_POLL_MS)
@@ -283,12 +295,14 @@ class Node:
         self.store.unsent.note()
         # Read again: the operator may have tightened the rules during the long poll.
         moved = self._process(answer, self._current_policy()) or taken or heard
+        moved = self.policy_sync.exchange(self.transport, answer.policy_news) or moved
         return moved or (not self._in_ceremony and self.signing.pairing.finish_one())
 
     @property
     def busy(self) -> bool:
         """Whether something may come at any moment that does not wait for people."""
-        return self.telling.goes_on or self.store.requests.any_refused() or self._in_ceremony
+        waits = self.telling.goes_on or self.policy_sync.has_more
+        return waits or self.store.requests.any_refused() or self._in_ceremony
 
     @property
     def _in_ceremony(self) -> bool:
@@ -412,10 +426,17 @@ class Node:
         with self.store.database.transaction():
             for each in ended:
                 self._note_export(each.digest, each.state)
+                self._note_failed_change(each)
+                self.store.request_ids.close(each.digest, each.state)
                 self.store.requests.close(each.digest, each.state)
                 self.store.passkeys.forget_refused(each.digest)
                 self.store.introductions.forget(each.digest)
                 self.signing.forget_prepared(each.digest)
+
+    def _note_failed_change(self, closed: Closed) -> None:
+        change = self.store.pending_changes.get(closed.digest)
+        if change is not None and closed.state.casefold() != _SUCCEEDED.casefold():
+            notices.change_not_verified(self.store, change, f"the coordinator reports it as {closed.state}")
 
     def _note_export(self, digest: str, state: str) -> None:
         """R19: whoever was asked remembers that the private keys have left, dealt with it or not."""

@@ -21,7 +21,7 @@ from mpc.errors import MPCError, ProtocolAbort, TwoAnnouncements
 from mpc.keyshare import KeyShare
 from mpc.pairs import Pairs
 from mpc.protocol import BROADCAST
-from mpc.signing import EARLY, SCHEMES, Delivery, SigningContext, SigningMachine, SigningStep
+from mpc.signing import EARLY, SCHEMES, SIGN_ECDSA, Delivery, SigningContext, SigningMachine, SigningStep
 from signers.checks import CheckedRequest, Checks
 from signers.coordinator.answers import Ended, PeerAbort, RoundMessages, Start
 from signers.errors import Refusal, SessionAbort, plain
@@ -309,6 +309,8 @@ class Signing:
         envelopes = talk.hear(messages.envelopes, number, recipient)
         if set(envelopes) != set(context.others(talk.index)):
             raise SessionAbort("incomplete_round", f"messages of round {number} are missing")
+        if context.protocol == SIGN_ECDSA:
+            self._store.peer_protocols.add(SIGN_ECDSA, (each.node_id for each in context.signers))
         bodies = {sender: talk.read(each) for sender, each in envelopes.items()}
         step = self._store.bans.receive(context, machine, bodies)  # R31
         if machine.round == len(session.rounds) - 1 and session.checked.intent.sign is not None:
@@ -326,6 +328,10 @@ class Signing:
             raise SessionAbort("withdrawn", "the operator of this node does not approve any more")
         if self._store.freezes.standing(session.checked.intent.vault_id):
             raise SessionAbort("frozen", "a holder has frozen the vault")
+        try:
+            self._checks.check_still_valid(session.checked)
+        except Refusal as refusal:
+            raise SessionAbort(refusal.code, refusal.message) from None
         if self._store.now() - session.started_at > DEADLINE_MS:
             raise _too_late()
 

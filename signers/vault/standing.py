@@ -1,47 +1,52 @@
 """How a request stands on this node, in words for its operator: command line and page show the same."""
 
-from mpc.errors import MPCError
+from dataclasses import replace
+
+from signers.checks.context import context_of
 from signers.checks.requesters import requester_of
-from signers.errors import plain, utc
+from signers.errors import Refusal, contained, plain, utc
 from signers.store.requests import ASK, NOTICE, REFUSED, RULE, RequestRecord
 from signers.store.store import Store
+from signers.vault import duplicates, governance
 from signers.vault.describe import ShownRequest, describe
 from signers.vault.letter import letter
-from wire.canonical import CanonicalError
 from wire.effects.words import summary
-from wire.fields import WireError
 from wire.intent import Intent
 from wire.policy import VaultPolicy
 from wire.slots import is_replaced, slots
 
+_UNREADABLE = "This request cannot be read"
+
 
 def in_words(store: Store, record: RequestRecord) -> str:
     """What the request would do, recomputed from its own text, and what a passkey of this holder said."""
-    pins, card = {each.node_id: each for each in store.pins.all()}, store.card()
     try:
-        introduced = store.introductions.of(record.digest)
-        requester = str(requester_of(store, record.digest))
-        words = describe(
-            record.documents(), pins, card.node_id, _replaced(store, record), introduced, requester=requester
-        )
-    except (CanonicalError, WireError, MPCError) as error:
-        return plain(f"This request cannot be read: {record.code or error}: {record.message}")
-    return "\n".join([words, *_passkey(store, record)])
+        with contained():
+            requester = str(requester_of(store, record.digest))
+            words = describe(shown(store, record), _replaced(store, record), requester)
+    except Refusal as error:
+        reason = f"{record.code}: {record.message}" if record.code else error.message
+        return plain(f"{_UNREADABLE}: {reason}")
+    change = governance.of_request(store, record)
+    return "\n".join([words, *_passkey(store, record), *([f"{'change':<13}{change}"] if change else [])])
 
 
 def shown(store: Store, record: RequestRecord) -> ShownRequest:
     """With what the operator and others have said of its holders. Raises CanonicalError, WireError."""
     pins = {each.node_id: each for each in store.pins.all()}
     introduced = store.introductions.of(record.digest)
-    return ShownRequest.of(record.documents(), pins, store.card().node_id, introduced)
+    context = context_of(store, Intent.parse(record.intent.encode()))
+    request = ShownRequest.of(record.documents(), pins, store.card().node_id, introduced, context)
+    return replace(request, warnings=tuple(duplicates.warnings(store, request.intent)))
 
 
 def in_short(store: Store, record: RequestRecord) -> str:
     """What the node would write to its holder."""
     try:
-        return letter(shown(store, record)).text
-    except (CanonicalError, WireError, MPCError):
-        return "This request cannot be read."
+        with contained():
+            return letter(shown(store, record)).text
+    except Refusal:
+        return f"{_UNREADABLE}."
 
 
 def waits(store: Store, record: RequestRecord) -> bool:
@@ -69,11 +74,16 @@ def status(store: Store, record: RequestRecord) -> str:
 def in_a_line(store: Store, record: RequestRecord) -> str:
     """The status; of messages to be signed also what they do, so that the operator can tell them apart."""
     said = status(store, record)
-    read = Intent.parse(record.intent.encode()).readings if waits(store, record) else ()
-    if not read:
-        return said
-    book = VaultPolicy.parse(record.policy.encode()).book
-    return f"{said}: {summary((each.effects for each in read), book)}"
+    try:
+        with contained():
+            if not waits(store, record):
+                change = governance.of_request(store, record)
+                return f"{said}; the change is {change}" if change else said
+            read = Intent.parse(record.intent.encode()).readings
+            book = VaultPolicy.parse(record.policy.encode()).book
+            return f"{said}: {summary((each.effects for each in read), book)}" if read else said
+    except Refusal:
+        return f"{said}: {_UNREADABLE}."
 
 
 def _replaced(store: Store, record: RequestRecord) -> list[Intent]:

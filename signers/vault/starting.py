@@ -10,6 +10,7 @@ import logging
 from mpc.errors import MPCError
 from mpc.signing import EARLY
 from signers.checks import Checks
+from signers.checks.judge import ENDED
 from signers.checks.policy import Policy
 from signers.coordinator.answers import Start
 from signers.errors import Refusal
@@ -26,7 +27,7 @@ log = logging.getLogger("quorate.node")
 # else each node could be full of those that another has passed over.
 _BY_LINES = MAX_CEREMONIES // 2
 # What a line may be refused for only because `sync` was quicker.
-_OVERTAKEN = ("stale_attempt", "already_succeeded")
+_OVERTAKEN = ("stale_attempt", "already_succeeded", ENDED)
 
 
 class Starting:

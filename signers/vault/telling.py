@@ -15,15 +15,16 @@ from signers import threads
 from signers.checks.judge import CheckedRequest
 from signers.checks.policy import Policy
 from signers.coordinator.answers import GivenCode
-from signers.errors import NodeError, Refusal, plain
+from signers.errors import NodeError, Refusal, contained, plain
 from signers.store.identity import Identity
+from signers.store.notices import Notice
 from signers.store.requests import RequestRecord
 from signers.store.sealing import DataKey, Place
 from signers.store.store import Store
 from signers.store.told import MAX_TRIES
 from signers.vault import channel, standing
 from signers.vault.decisions import Decisions
-from signers.vault.letter import Letter, letter
+from signers.vault.letter import MAX_NOTIFICATION_BYTES, Letter, letter, shortened
 from wire.approval import APPROVE
 
 log = logging.getLogger("quorate.node")
@@ -86,16 +87,22 @@ class Telling:
         if not (address := self.address):
             return
         now = self._store.now()
-        record = self._store.letters.next_due(now)
-        if record is None or self._store.letters.sent_since(now - _HOUR_MS) >= _MAX_PER_HOUR:
+        due = self._store.notices.next_due(now) or self._store.letters.next_due(now)
+        if due is None or self._store.letters.sent_since(now - _HOUR_MS) >= _MAX_PER_HOUR:
             return
+        key = due.key if isinstance(due, Notice) else due.digest
         try:
-            checked = self._decisions.check(record, policy)
-            text, send = self._text(record, checked), channel.sender(address)
+            with contained():
+                text = (
+                    due.text
+                    if isinstance(due, Notice)
+                    else self._text(due, self._decisions.check(due, policy))
+                )
+                send = channel.sender(address)
         except NodeError as error:
-            self._failed(record.digest, error)
+            self._failed(key, error)
             return
-        self._sending = record.digest, threads.start(lambda: send(text))
+        self._sending = key, threads.start(lambda: send(text))
 
     def _look_after(self) -> None:
         """Note what became of the last letter."""
@@ -124,23 +131,28 @@ class Telling:
         said = self._letter(record)
         site, request_id = self._store.setting("coordinator"), checked.intent.request_id
         if doubt := self._doubt(checked, said):
-            last = f"Decide on your node, for {doubt}: approve {request_id}, or reject it."
+            last = f"Decide on your node, for {doubt}: approve {request_id}, or reject it there."
         else:
             code = self.code(checked.digest)
             last = (
                 f"Code {code[:3]} {code[3:]}: with your passkey, on the request's page, it approves this."
-                " If you did not expect this, reject it there."
+                f" If you did not expect this, run `reject {request_id}` on your node, or reject it on your"
+                " node's own page: the coordinator could withhold a rejection."
             )
-        return "\n\n".join((said.text, last, f"{site}/admin/request/{quote(request_id, safe='')}/"))
+        link = f"{site}/admin/request/{quote(request_id, safe='')}/"
+        # Only an unusually long coordinator address can be cut here.
+        return shortened("\n\n".join((said.text, last, link)), MAX_NOTIFICATION_BYTES)
 
     def _letter(self, record: RequestRecord) -> Letter:
         return letter(standing.shown(self._store, record))
 
     def _doubt(self, checked: CheckedRequest, said: Letter) -> str:
         """Why the holder's word has to be given on the node itself; "" if a code will do."""
+        if said.doubt:
+            return said.doubt
         if not checked.by_code:
             return "your rules or your card ask for that"
-        return said.doubt or ("" if self._store.card().credentials else "your card has no passkey")
+        return "" if self._store.card().credentials else "your card has no passkey"
 
     # what comes back
 
@@ -169,11 +181,13 @@ class Telling:
             letters.answer(record.digest, f"that was not the code of this request; tries left: {left}")
             return False
         try:
-            checked = self._decisions.check(record, policy)
+            with contained():
+                checked = self._decisions.check(record, policy)
+                doubt = self._doubt(checked, self._letter(record))
         except Refusal as refusal:
             self._decisions.refuse(record.digest, refusal)
             return False
-        if doubt := self._doubt(checked, self._letter(record)):
+        if doubt:
             letters.answer(record.digest, f"decide on the node, for {doubt}")
             return False
         self._decisions.approve_by_code(checked)

@@ -95,6 +95,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "POST node/v1/introductions": (401, 401, 401, 401, 401),
     "POST node/v1/items": (401, 401, 401, 401, 401),
     "POST node/v1/peers": (401, 401, 401, 401, 401),
+    "POST node/v1/policies": (401, 401, 401, 401, 401),
     "POST node/v1/stream": (401, 401, 401, 401, 401),
     "POST node/v1/sync": (401, 401, 401, 401, 401),
     "POST node/v1/wallets": (401, 401, 401, 401, 401),
@@ -116,8 +117,8 @@ PAGES: dict[str, tuple[int, ...]] = {
 ORGANISATION = {
     "audit": "auditrow",
     "dashboard": "letter",
-    "tss": "approval ceremony evidence freeze introduction message participant provedset refusal reportedset"
-    " requestevent setstatement sharebackup shareset signingresult tssrequest voter",
+    "tss": "approval ceremony evidence freeze introduction message participant policystatement provedset refusal"
+    " reportedset requestevent setstatement sharebackup shareset signingresult tssrequest voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation project rootkey"
     " vault",
     "rpc": "asked rpckey",

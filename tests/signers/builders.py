@@ -119,9 +119,9 @@ class Builders:
         retires = self._in_place(self._group(old_main))["retires"]
         return self._from(RECOVERY, source, manifest, retires=retires, **changes)
 
-    def role_change(self, group_id: str, source: str = GROUP) -> Request:
+    def role_change(self, group_id: str, source: str = GROUP, original_main: str = "retired") -> Request:
         manifest = self._group(group_id).manifest
-        return self._from(ROLE_CHANGE, source, manifest, original_main="retired")
+        return self._from(ROLE_CHANGE, source, manifest, original_main=original_main)
 
     def policy_change(self, group_id: str = GROUP, **changes: Any) -> Request:
         new = replace(self.policy, predecessor=self.policy.hash(), **changes)

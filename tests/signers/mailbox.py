@@ -18,7 +18,7 @@ from mpc.dealing import certificate_of
 from mpc.dealing_messages import ROUND_ACTIVATED, ROUND_PREPARED, Prepared, parse_prepared
 from mpc.session import SessionContext
 from mpc.signing import SCHEMES, Signature, SigningContext
-from signers.coordinator.answers import Answer, Documents
+from signers.coordinator.answers import Answer, Documents, PolicyNews
 from wire.abort import Abort
 from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
 from wire.ballot import complete, holder_cards
@@ -30,6 +30,7 @@ from wire.introduction import Introduction
 from wire.manifest import Manifest
 from wire.passkey import PasskeyApproval
 from wire.policy import VaultPolicy
+from wire.policy_statement import PolicyStatement
 from wire.session import choose_dealers, dealing_source, session_context, signing_context
 from wire.set_statement import SetStatement
 
@@ -195,8 +196,10 @@ class Mailbox:
         self.statements: list[SetStatement] = []
         self.evidence: list[dict[str, str]] = []
         self.introductions: list[Introduction] = []
+        self.policy_statements: dict[str, PolicyStatement] = {}
         self.epochs: dict[str, dict[str, int]] = {}
         self.tamper: Tamper | None = None
+        self.tamper_policies: Tamper | None = None
         self.calls: list[tuple[str, dict[str, Any]]] = []
         # Sees what each node sends before the mailbox does: a hostile node behind an honest identity.
         self.forge: Tamper | None = None
@@ -382,6 +385,26 @@ class Mailbox:
         self.introductions += [each for each in words if each not in self.introductions]
         return tuple(each for each in self.introductions if each.digest.hex() in digests)
 
+    def policies(self, statement: PolicyStatement) -> PolicyNews:
+        """Keep a node's policy statement. Nodes call by themselves; `World.announce` gives them a reason."""
+        self.policy_statements[statement.node_id] = statement
+        groups = [each for each in self.groups.values() if each.manifest.role != "recovery"]
+        news = {
+            "certificates": [b64encode(each).decode() for each in self.certificates],
+            "decrees": list(self.decrees),
+            "groups": [
+                {
+                    "manifest": each.manifest.encode().decode(),
+                    "certificate_hash": each.certificate.hash().hex(),
+                }
+                for each in groups
+            ],
+            "statements": [each.to_json() for each in self.policy_statements.values()],
+        }
+        if self.tamper_policies is not None:
+            self.tamper_policies(statement.node_id, news)
+        return PolicyNews.from_json(news)
+
     def _answer(self, node_id: str, body: dict[str, Any], errors: list[dict[str, str]]) -> dict[str, Any]:
         answer: dict[str, Any] = {
             "requests": [],
@@ -483,3 +506,6 @@ class MailboxTransport:
 
     def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
         return self._mailbox.introduce(words, digests)
+
+    def policies(self, statement: PolicyStatement) -> PolicyNews:
+        return self._mailbox.policies(statement)

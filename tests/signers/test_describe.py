@@ -5,19 +5,20 @@ from dataclasses import replace
 import pytest
 
 from signers.store.requests import ASK, RequestRecord
-from signers.vault.describe import describe
+from signers.vault.describe import ShownRequest, describe
 from tests.signers.lineage import MAIN, SIGNING, SPARE, Lineage, Proposal
 from tests.signers.test_change_refusals import EVERY, asked
 from tests.signers.test_cli import ok
 from tests.wire.payments import BOOK, PAYEE_TEXT, tokens
 from wire.batch import Batch, BatchItem
+from wire.fields import WireError
 from wire.intent import EXPORT
 
 
 def words(vault: Lineage, proposal: Proposal, name: str = "a") -> str:
     member = vault.members[name]
     pins = {each.node_id: each for each in member.store.pins.all()}
-    return describe(vault.documents(proposal), pins, member.node_id)
+    return describe(ShownRequest.of(vault.documents(proposal), pins, member.node_id))
 
 
 @pytest.mark.parametrize("kind", EVERY)
@@ -61,7 +62,8 @@ def test_r34_a_payment_is_said_before_its_bytes_are_shown(vault: Lineage) -> Non
     assert "Nobody here can tell" not in rest
     # Another policy than the intent's could call a thief by any name.
     foreign = vault.documents(replace(payment, policy=replace(vault.policy, shared_nodes=False)))
-    assert "payroll" not in describe(foreign, {}, "")
+    with pytest.raises(WireError, match="policy_hash"):
+        describe(ShownRequest.of(foreign, {}, ""))
 
     shown = vault.documents(payment)
     texts = (shown.intent, shown.manifest, shown.source_manifest, shown.policy, shown.new_policy, "")

@@ -10,7 +10,7 @@ import pytest
 from signers.checks import policy
 from signers.checks.introduced import need_no_pin
 from signers.checks.policy import parse_policy
-from signers.vault.describe import describe
+from signers.vault.describe import ShownRequest, describe
 from tests.signers.lineage import VAULT, Lineage, Proposal, refusal
 from tests.signers.test_cli import as_key_file, ok, run
 from tests.wire.builders import card, intent, introduction, main_group
@@ -114,7 +114,7 @@ def test_r5_a_node_accepts_what_others_compared_where_its_rules_say_so(vault: Li
     store = vault.members["c"].store
     pins = {each.node_id: each for each in store.pins.all()}
     words = store.introductions.of(proposal.intent.digest().hex())
-    shown = describe(vault.documents(proposal), pins, vault.id("c"), introduced=words)
+    shown = describe(ShownRequest.of(vault.documents(proposal), pins, vault.id("c"), introduced=words))
     assert f"{vault.id('x')}  NOT PINNED, {by}" in shown
     assert refusal(lambda: vault.judge("c", proposal)) == "unpinned_node"
     # The next request needs words of its own.

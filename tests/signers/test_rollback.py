@@ -171,7 +171,7 @@ def test_n07_a_store_that_went_back_and_then_gave_the_set_up(world: World) -> No
     world.restore("a", backup)
 
     def hide(node_id: str, answer: Answers) -> None:
-        answer["certificates"] = answer["ended"] = answer["messages"] = []
+        answer["certificates"] = answer["ended"] = answer["messages"] = answer["closed"] = []
 
     world.mailbox.tamper = hide
     world.mailbox.attempt(request)

@@ -48,7 +48,7 @@ def withhold(world: World, round: int, *names: str) -> None:
     def tamper(node_id: str, answer: Answers) -> None:
         if node_id in ids:
             answer["messages"] = [each for each in answer["messages"] if each["round"] != round]
-            answer["ended"], answer["certificates"] = [], []
+            answer["ended"], answer["certificates"], answer["closed"] = [], [], []
 
     world.mailbox.tamper = tamper
 

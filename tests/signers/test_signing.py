@@ -16,7 +16,7 @@ from mpc.xpub import ExtendedPublicKey
 from signers.errors import NodeError
 from signers.store.store import HIGH_WATER
 from signers.vault import outbox
-from signers.vault.describe import describe
+from signers.vault.describe import ShownRequest, describe
 from signers.vault.signing import Signing, _Session
 from signers.vault.standing import in_words
 from tests.signers.mailbox import FAILED, OPEN, SUCCEEDED, Request
@@ -153,7 +153,7 @@ def test_n18_a_tweak_that_leads_to_another_key_is_shown_and_needs_a_rule_for_all
     assert refusal(keyed, request) == ""
     record = keyed.store("a").requests.get(request.digest)
     assert record is not None
-    shown = describe(record.documents(), {}, keyed.node_id("a"))
+    shown = describe(ShownRequest.of(record.documents(), {}, keyed.node_id("a")))
     assert f"WARNING: THE KEY THAT SIGNS IS {root.root_key.hex()}" in shown
     path = keyed.state("b") / "policy.toml"
     path.write_text(path.read_text() + 'paths = ["m/0"]\n')

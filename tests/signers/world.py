@@ -7,6 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from click.testing import CliRunner, Result
+
+from signers.cli.commands import main
 from signers.store.database import open_database
 from signers.store.pins import Pin
 from signers.store.requests import REFUSED
@@ -131,6 +134,21 @@ class World:
     def sync(self, *names: str) -> None:
         for name in names or self.names:
             self.nodes[name].sync_once(0)
+
+    def announce(self, *names: str) -> None:
+        """Tell the nodes that the vault has policy news, and let them exchange until they have none."""
+        for node in (self.nodes[name] for name in names or self.names):
+            node.policy_sync.exchange(node.transport, [VAULT])
+            while node.policy_sync.has_more:
+                node.policy_sync.exchange(node.transport, [])
+
+    def command(self, name: str, *arguments: str, input: str | None = None) -> Result:
+        """Run a command of the node's command line."""
+        password = self.state(name).with_suffix(".password")
+        password.write_bytes(SECRET.value)
+        password.chmod(0o600)
+        options = ["--state", str(self.state(name)), "--password-file", str(password)]
+        return CliRunner().invoke(main, [*options, *arguments], input=input)
 
     def voters(self, request: Request) -> list[str]:
         """Names of those who have a vote, in the order of the world."""

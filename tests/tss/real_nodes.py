@@ -8,12 +8,20 @@ from pathlib import Path
 from typing import Any
 
 from product import VERSION
-from signers.coordinator.answers import Answer, DecreeDocuments, News, read_introductions, read_lacking
+from signers.coordinator.answers import (
+    Answer,
+    DecreeDocuments,
+    News,
+    PolicyNews,
+    read_introductions,
+    read_lacking,
+)
 from signers.coordinator.transport import (
     HISTORY_PATH,
     INTRODUCTIONS_PATH,
     ITEMS_PATH,
     MAX_ANSWER_BYTES,
+    POLICIES_PATH,
     SYNC_PATH,
 )
 from signers.store.identity import Identity
@@ -26,7 +34,7 @@ from tss import jobs
 from tss.builders import Wish
 from tss.ceremonies import driver
 from tss.models import OPEN_STATES, TssRequest
-from tss.nodes import calls, handing_in, history, introductions
+from tss.nodes import calls, handing_in, history, introductions, policies
 from tss.services import create_request
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -35,6 +43,7 @@ from vaults.services import HolderChoice
 from wire.canonical import Json, canonical_bytes, parse_json
 from wire.introduction import Introduction
 from wire.node_request import sign_request
+from wire.policy_statement import PolicyStatement
 
 NAMES = ("Alice", "Bob", "Carol")
 
@@ -78,6 +87,10 @@ class Direct:
     def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
         body = {"introductions": [each.to_json() for each in words], "digests": list(digests)}
         return read_introductions(introductions.exchange(self._call(INTRODUCTIONS_PATH, body)))
+
+    def policies(self, statement: PolicyStatement) -> PolicyNews:
+        call = self._call(POLICIES_PATH, {"statement": statement.to_json()})
+        return PolicyNews.from_json(policies.exchange(call))
 
     def _call(self, path: str, body: dict[str, Json]) -> calls.Call:
         identity, now = self._identity, time.time_ns() // 1_000_000

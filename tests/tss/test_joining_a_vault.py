@@ -43,7 +43,7 @@ def test_r6_twelve_words_are_enough_to_join(site: RealSite) -> None:
     main = str(Group.objects.get(vault=site.vault, type="MainGroup").id)
     asked = site.ask("KeyGenFromKeyGroup", group, source_group_id=main)
     site.step(asked)
-    assert dave.store.requests.find(asked.id)[0].code == "no_anchor"
+    assert dave.store.requests.get(asked.digest).code == "no_anchor"
     cancel_request(actor=Actor.system("test"), request=asked)
     offered = anchor_of(vault_id, shown(site, "Dave", vault_id))
     assert {each.anchor(vault_id).vault_words() for each in site.nodes.values() if each is not dave} == {

@@ -17,6 +17,7 @@ from audit.models import AuditRow
 from mpc.certificate import Certificate
 from signers.coordinator.answers import DecreeDocuments
 from signers.coordinator.transport import TransportError
+from signers.vault.policy_sync import PolicySync
 from tests.tss.books import check_books
 from tests.tss.nodes import SYSTEM
 from tests.tss.real_nodes import RealSite
@@ -123,7 +124,9 @@ def test_d03_dump_of_before_a_policy_change(site: RealSite) -> None:
     assert site.run(show(site)).approvals.count() == 3
 
 
-def test_d03_policy_change_that_no_node_went_by_is_lost(site: RealSite) -> None:
+def test_d03_policy_change_that_no_node_has_verified_is_lost(site: RealSite, monkeypatch) -> None:
+    # The database goes back before the nodes have fetched the change.
+    monkeypatch.setattr(PolicySync, "exchange", lambda *arguments: False)
     request = site.ask("PolicyChange", policy={"required_approvals": 3})
     dump = transaction.savepoint()
     assert site.run(request).state == "Succeeded"
@@ -302,7 +305,7 @@ def test_d03_decision_that_the_dump_lacks_is_handed_in_again(site: RealSite) -> 
     dump = transaction.savepoint()
     alice = site.nodes["Alice"]
     alice.sync_once(0)
-    alice.reject(alice.store.requests.find(request.id)[0], "not now")
+    alice.reject(alice.store.requests.get(request.digest), "not now")
     alice.sync_once(0)
     transaction.savepoint_rollback(dump)
     hand_back(site, "Alice")

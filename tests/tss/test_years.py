@@ -13,6 +13,7 @@ from audit import rationing
 from signers.backups import file, nodes
 from signers.store.sealing import password
 from signers.vault.node import Node, open_store
+from signers.vault.policy_sync import PolicySync
 from tests.signers.world import CHEAP, SECRET
 from tests.tss.aging import change_policy_quickly, grow_old, main_group, refresh_quickly
 from tests.tss.real_nodes import NAMES, RealSite
@@ -63,6 +64,8 @@ def test_old_vault_is_shown_in_pages_and_only_once(vault: RealSite, monkeypatch:
     store.execute("UPDATE anchors SET anchor = ?, mac = ?", before)
     monkeypatch.setattr(proved, "MAX_CERTIFICATES", 4)
     monkeypatch.setattr(proved, "_MAX_DECREES", 3)
+    # Nodes before 0.3.0 learn of changes from requests alone.
+    monkeypatch.setattr(PolicySync, "exchange", lambda *arguments: False)
     # The anchor is as old as the vault.
     first = policy_of(TssRequest.objects.get(type="KeyGen").policy).hash()
     request = join(vault, "Dora", policy_hash=first)
@@ -162,7 +165,7 @@ def test_vault_of_two_thousand_refreshes(vault: RealSite) -> None:
     assert quarantine.code == "rolled_back"
     request = vault.run(vault.ask("Refresh", main_group()))
     assert request.state == State.AWAITING_APPROVAL
-    carol.approve(carol.store.requests.find(request.id)[0])
+    carol.approve(carol.store.requests.get(request.digest))
     assert vault.run(request).state == State.SUCCEEDED
     assert sign(vault, "Alice", "Carol") == State.SUCCEEDED
 

@@ -13,7 +13,7 @@ from django.utils import timezone
 from mpc.certificate import Certificate
 from runtime.prepared import Prepared, Statement, ahead, at_once
 from runtime.together import alteration, insertion
-from tss import webhook_events
+from tss import policy_news, webhook_events
 from tss.documents import intent_of, manifest_of
 from tss.errors import Stale
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, TssRequest
@@ -103,6 +103,7 @@ def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -
     webhook_events.group_updated(group)
     if intent_of(request.intent).source is None:
         vaults.announce_vault(vault, "mpc_vaults.updated")
+    policy_news.mark(vault.pk)
     recheck(vault)
 
 

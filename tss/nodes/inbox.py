@@ -15,7 +15,7 @@ from django.utils import timezone
 from audit import rationing
 from mpc.dealing_messages import ROUND_PREPARED
 from runtime.prepared import Prepared, Question, ahead
-from tss import freezes, proofs
+from tss import freezes, policy_news, proofs
 from tss.models import (
     OPEN_STATES,
     Approval,
@@ -38,9 +38,11 @@ from vaults.models import Node
 from wire.envelope import ABORT, ROUND_MESSAGE
 from wire.fields import Fields, WireError
 from wire.limits import MAX_CEREMONIES, MAX_EPOCHS, MAX_KNOWN
+from wire.software import version_of
 
 _MAX_EPOCH = 2**32 - 1
 _MAX_REQUESTS = 20
+_POLICY_STATEMENTS_SINCE = (0, 3, 0)
 # Of envelopes and of documents in one answer, before base64: a node that is far behind asks again.
 _MAX_ANSWER_BYTES = 8 << 20
 
@@ -128,6 +130,7 @@ class News:
     passkeys: list[dict[str, Any]] = field(default_factory=list)
     codes: list[dict[str, str]] = field(default_factory=list)
     freezes: list[dict[str, Any]] = field(default_factory=list)
+    policy_news: list[str] = field(default_factory=list)
     urgent: bool = False
 
     def __bool__(self) -> bool:
@@ -138,7 +141,8 @@ class News:
     def answer(self) -> dict[str, Any]:
         said = {name: value for name, value in vars(self).items() if name != "urgent"}
         # Nodes of 0.1.0 know none of these.
-        return {name: value for name, value in said.items() if value or name not in ("codes", "freezes")}
+        newer = ("codes", "freezes", "policy_news")
+        return {name: value for name, value in said.items() if value or name not in newer}
 
 
 def read(node: Node, ask: Ask, *, again: bool = False) -> News:
@@ -151,13 +155,14 @@ def read(node: Node, ask: Ask, *, again: bool = False) -> News:
     places = _PLACES.on(node=node.pk, sessions=sorted(ask.sessions))
     awaiting = _AWAITING.on(node=node.pk, known=known, now=timezone.now())
     of_known = (_CLOSED.on(node=node.pk, known=known), proved.taking(node, known)) if known else ()
-    with ahead(places, awaiting, *of_known, freezes.question(node)):
+    with ahead(places, awaiting, *of_known, freezes.question(node), policy_news.question(node)):
         _ceremonies(node, ask, news)
         if not (again and (news.starts or news.messages)):
             _requests(node, awaiting(), news)
             _known(node, ask, news)
             _certificates(node, ask, news)
             _freezes(node, news)
+            _policy_news(node, news)
     return news
 
 
@@ -333,6 +338,14 @@ def _freezes(node: Node, news: News) -> None:
     times = frozenset(each["freeze"]["time"] for each in standing)
     if standing and rationing.due((node.pk, "freezes"), times):
         news.freezes, news.urgent = standing, True
+
+
+def _policy_news(node: Node, news: News) -> None:
+    """Name the vaults for which the node should call tss.nodes.policies. Older nodes never do."""
+    if version_of(node.software) < _POLICY_STATEMENTS_SINCE:
+        return
+    news.policy_news = sorted(map(str, policy_news.question(node)()))
+    news.urgent |= bool(news.policy_news) and rationing.due((node.pk, "policies"), tuple(news.policy_news))
 
 
 def _size(shown: dict[str, Any]) -> int:

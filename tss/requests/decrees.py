@@ -5,7 +5,7 @@ The nodes learn of them from later documents and judge them themselves.
 
 from django.utils import timezone
 
-from tss import freezes, webhook_events
+from tss import freezes, policy_news, webhook_events
 from tss.documents import intent_of
 from tss.errors import Stale
 from tss.models import RequestType, ShareSet, TssRequest
@@ -23,6 +23,7 @@ def apply(request: TssRequest) -> None:
         _change_policy(request)
     else:
         _change_roles(request)
+    policy_news.announce(request.vault_id)
 
 
 def _change_policy(request: TssRequest) -> None:

@@ -1,0 +1,56 @@
+"""Commands for policy changes and role changes: see whether they are in force, and lift a restriction."""
+
+import click
+
+from signers.cli.context import Context, pass_context
+from signers.errors import NodeError, plain
+from signers.vault import governance, standing
+
+
+@click.group()
+def changes() -> None:
+    """Policy changes and role changes: which are in force, and which restrict this node."""
+
+
+@changes.command("list")
+@pass_context
+def list_changes(context: Context) -> None:
+    """Show whether each vault's policy is in force, and the unverified changes. Needs no password."""
+    with context.store() as store:
+        for anchor in (each.anchor for each in store.anchors.all()):
+            click.echo(f"vault {anchor.vault_id}")
+            click.echo(f"  policy {anchor.policy_hash.hex()[:16]}, Main group {anchor.main_group_id}")
+            click.echo(f"    {governance.of_vault(store, anchor)}")
+            for change in store.pending_changes.of_vault(anchor.vault_id):
+                click.echo(f"  {change.parsed_intent.type} {change.request_id}\n    {governance.PENDING}")
+
+
+@changes.command("lift")
+@click.argument("request")
+@click.option("--yes", is_flag=True, help="Do not ask again.")
+@pass_context
+def lift_change(context: Context, request: str, yes: bool) -> None:
+    """Lift the restriction of the change REQUEST (its id), which you approved and which did not succeed.
+
+    First ask the other holders: a compromised coordinator can report a failure of a change that succeeded.
+    """
+    with context.node() as node:
+        store, typed = node.store, "".join(request.split()).lower()
+        change = next(
+            (each for each in store.pending_changes.all() if each.request_id.lower() == typed), None
+        )
+        if change is None:
+            raise NodeError(
+                "no_pending_change",
+                f"request {request} does not restrict this node: `changes list` shows which do",
+            )
+        # A node that was restored from a backup has the restriction without the request.
+        if record := store.requests.get(change.digest):
+            click.echo(standing.in_words(store, record))
+        if not yes:
+            click.confirm("Let this node sign again what this change would forbid?", abort=True)
+        node.lift_restriction(change)
+    click.echo(plain(f"lifted the restriction of request {change.request_id}"))
+
+
+COMMANDS: tuple[click.Command, ...] = (changes,)

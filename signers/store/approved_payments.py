@@ -1,0 +1,57 @@
+"""An index of the payments that this node has approved lately, to find a payment that is requested twice."""
+
+from dataclasses import astuple
+
+from mpc.encoding import tagged_hash
+from signers.store.database import Database
+from signers.store.requests import RequestRecord
+from signers.store.rows import insert, select
+from wire.effects.effect import NETWORK, Pay
+from wire.intent import MAX_LIFETIME_MS, Intent
+
+# An approval can be used for at most this long.
+RECENT_MS = MAX_LIFETIME_MS
+
+
+class ApprovedPayments:
+    """The approved payments of one node. Times are Unix milliseconds."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    def add(self, intent: Intent, now: int) -> None:
+        """Index the payments of a request, in the transaction that stores this node's approval of it."""
+        keys = _keys(intent)
+        if keys:
+            self._database.execute("DELETE FROM approved_payments WHERE time <= ?", (now - RECENT_MS,))
+        for key in keys:
+            row = {"payment": key, "digest": intent.digest().hex(), "time": now}
+            insert(self._database, "approved_payments", row, once=True)
+
+    def equal_to(self, intent: Intent, now: int, limit: int) -> list[RequestRecord]:
+        """Return other requests that pay the same amount of the same asset to the same recipient.
+
+        Each payment of the intent contributes its `limit` most recently approved requests.
+        """
+        source = """requests WHERE digest IN (SELECT digest FROM approved_payments
+            WHERE payment = ? AND digest <> ? AND time > ? ORDER BY time DESC LIMIT ?)"""
+        rest = intent.digest().hex(), now - RECENT_MS, limit
+        found = {
+            record.digest: record
+            for key in _keys(intent)
+            for record in select(self._database, RequestRecord, source, key, *rest)
+        }
+        return sorted(found.values(), key=lambda record: -record.received_at)
+
+
+def _keys(intent: Intent) -> set[str]:
+    """Return a hash for each payment. Fees are left out, because they differ between two attempts."""
+    effects = (effect for reading in intent.readings for effect in reading.effects)
+    return {
+        tagged_hash(
+            "quorate/approved-payment/v1",
+            *(str(part).encode() for part in (intent.vault_id, *astuple(each.asset), each.amount, each.to)),
+        ).hex()
+        for each in effects
+        if isinstance(each, Pay) and each.to != NETWORK
+    }

@@ -1,0 +1,39 @@
+"""For each vault, the last policy statement that this node delivered and what it learned in return (R12)."""
+
+import json
+from dataclasses import dataclass
+
+from signers.store.database import Database
+from signers.store.rows import put
+from wire.policy_statement import PolicyStatement
+
+
+@dataclass(frozen=True)
+class PolicyStatus:
+    """gaps: why a signing quorum could still avoid the stated policy (signers.checks.enforcement)."""
+
+    statement: PolicyStatement
+    gaps: tuple[str, ...]
+
+
+class PolicyStatuses:
+    """The statuses of one node."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    def save(self, status: PolicyStatus) -> None:
+        row = {
+            "vault_id": status.statement.vault_id,
+            "statement": status.statement.encode().decode(),
+            "gaps": json.dumps(status.gaps),
+        }
+        put(self._database, "policy_status", "vault_id", row)
+
+    def get(self, vault_id: str) -> PolicyStatus | None:
+        rows = self._database.rows(
+            "SELECT statement, gaps FROM policy_status WHERE vault_id = ?", (vault_id,)
+        )
+        if not rows:
+            return None
+        return PolicyStatus(PolicyStatement.parse(rows[0][0].encode()), tuple(json.loads(rows[0][1])))

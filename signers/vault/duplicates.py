@@ -1,0 +1,58 @@
+"""Warnings about a payment that may be made twice.
+
+The coordinator can keep a signature and report a failure, or report a cancellation to some nodes only, and
+then ask for the same payment with another nonce. Both transactions would be valid.
+"""
+
+from signers.errors import plain, utc
+from signers.store.requests import OPEN, RequestRecord
+from signers.store.store import Store, clock
+from wire.approval import APPROVE
+from wire.intent import Intent
+from wire.slots import slots, slots_of
+
+_MAX_WARNINGS = 3
+# Fee bumps of the request itself are among the candidates, and must not crowd out a real duplicate.
+_MAX_CANDIDATES = 64
+
+
+def warnings(store: Store, intent: Intent) -> list[str]:
+    """Return a warning for each recent request with an equal payment that could be executed as well."""
+    # The machine's clock, so that a request can be displayed while the node's clock is stopped (R15).
+    now = clock()
+    candidates = store.approved_payments.equal_to(intent, now, _MAX_CANDIDATES)
+    found = [text for record in candidates if (text := _warning(store, intent, record, now))]
+    if more := len(found[_MAX_WARNINGS:]):
+        return [
+            *found[:_MAX_WARNINGS],
+            f"POSSIBLE DOUBLE PAYMENT: {more} more requests have an equal payment.",
+        ]
+    return found
+
+
+def _warning(store: Store, intent: Intent, record: RequestRecord, now: int) -> str:
+    other = Intent.parse(record.intent.encode())
+    if _same_transactions(intent, other):
+        return ""
+    own = store.requests.own_decision(record.digest, store.card().node_id)
+    if record.attempt:
+        fact = "this node took part in signing it"
+    elif own is not None and own.decision == APPROVE and now < other.expires:
+        fact = f"this node's approval of it is valid until {utc(other.expires)}"
+    else:
+        return ""
+    reported = "" if record.state == OPEN else f" The coordinator reports it as {plain(record.state)}."
+    return (
+        f"POSSIBLE DOUBLE PAYMENT: request {other.request_id} has an equal payment in another transaction,"
+        f" and {fact}.{reported} Both transactions can be executed: check the chain before you approve."
+    )
+
+
+def _same_transactions(intent: Intent, other: Intent) -> bool:
+    """Return whether each transaction of `intent` is one of `other`, or replaces one, as a fee bump does."""
+    taken = slots(other).keys()
+    signed = {item for reading in other.readings for item in reading.items}
+    return all(
+        signed.issuperset(reading.items) or taken & slots_of(intent, reading).keys()
+        for reading in intent.readings
+    )

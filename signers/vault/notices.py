@@ -1,0 +1,44 @@
+"""Events that a holder has to hear of although no approval is asked for: they are logged and queued here."""
+
+from signers.checks.judge import DELAYED
+from signers.store.notices import Notice
+from signers.store.pending_changes import PendingChange
+from signers.store.requests import NOTICE, RequestRecord
+from signers.store.store import Store
+from signers.vault import standing
+from signers.vault.letter import MAX_NOTIFICATION_BYTES, shortened
+
+
+def takeover(store: Store, record: RequestRecord) -> None:
+    """Tell the holder at once about a request that replaces holders or the Main group (R17)."""
+    if record.verdict == NOTICE:
+        advice = "You have no vote in it. If you did not expect it, call the other holders at once."
+    else:
+        later = "waits for the delay of its rule" if record.code == DELAYED else f"refuses it ({record.code})"
+        advice = (
+            f"Your node {later}. If you did not expect it, run `reject {record.digest[:16]}` on your node and"
+            " call the other holders."
+        )
+    end = f"\n\nRequest {record.request_id}. {advice}"
+    description = standing.in_short(store, record)
+    text = shortened(description, MAX_NOTIFICATION_BYTES - len(end.encode())) + end
+    store.notices.add(Notice(f"takeover {record.digest}", text, store.now()))
+
+
+def change_not_verified(store: Store, change: PendingChange, reason: str) -> None:
+    """Tell the holder that a change which this node approved has ended without a proof of its success."""
+    text = (
+        f"You approved the {change.parsed_intent.type} {change.request_id} of vault {change.vault_id}, and"
+        f" {reason}. Your node still allows only what both the old and the new state allow. Ask the other"
+        " holders whether they approved it. If it really failed, or you no longer want it, run"
+        f" `changes lift {change.request_id}` on your node."
+    )
+    if store.notices.add(Notice(f"unverified {change.digest}", text, store.now())):
+        store.log("change_not_verified", text)
+
+
+def check_expired_changes(store: Store) -> None:
+    """Report the pending changes that have expired, because a coordinator can also stay silent about them."""
+    for change in store.pending_changes.all():
+        if store.now() >= change.parsed_intent.expires:
+            change_not_verified(store, change, "it expired before your node saw a proof of its success")

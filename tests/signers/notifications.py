@@ -1,0 +1,26 @@
+"""The notifications of a node, collected in memory."""
+
+import pytest
+
+from signers.vault import channel
+from tests.signers.world import World
+
+
+class Phone:
+    """Receives what the node `name` sends to its holder."""
+
+    def __init__(self, world: World, monkeypatch: pytest.MonkeyPatch, name: str = "a") -> None:
+        self._world, self._name = world, name
+        self._received: list[str] = []
+        monkeypatch.setattr(channel, "sender", lambda address: self._received.append)
+        world.nodes[name].telling.address = "https://127.0.0.1/topic"
+
+    def news(self) -> list[str]:
+        """Let the node synchronise, and return the notifications that it sent since the last call."""
+        self._world.sync(self._name)
+        self._world.sync(self._name)
+        node = self._world.nodes[self._name]
+        while node.telling.tell(node.policy()):
+            pass
+        found, self._received[:] = list(self._received), []
+        return found

@@ -1,0 +1,96 @@
+"""What a node tells its holder unasked, and that no request can stop it from doing so (R17, R33)."""
+
+import pytest
+
+from signers.errors import NodeError
+from signers.vault import channel, describe, standing
+from signers.vault.letter import MAX_NOTIFICATION_BYTES
+from tests.accounts.authenticator import Authenticator
+from tests.signers.mailbox import SUCCEEDED
+from tests.signers.notifications import Phone
+from tests.signers.test_passkeys import kept
+from tests.signers.test_signing import sign
+from tests.signers.test_telling import text_to_sign
+from tests.signers.test_weaker_protection import change_policy
+from tests.signers.world import ASK_POLICY, World
+from tests.wire.payments import USDC, call, transaction
+from wire import intent as intent_module
+from wire.addresses import evm_address
+from wire.batch import Batch, BatchItem
+from wire.book import Book, Payee
+
+
+@pytest.mark.slow
+def test_r17_the_old_main_group_hears_of_a_recovery_when_its_delay_begins(make_world, monkeypatch) -> None:
+    world = make_world(*"abfgx")
+    world.keygen("ab")
+    world.run(world.ask.share_to("spare", "fg", role="recovery"))
+    (world.state("b") / "policy.toml").write_text(f"{ASK_POLICY}delay = 3600\n")
+    request = world.ask.recovery({"a": "x"}, source="spare")
+    # Holder a is replaced. Holder b stays, and votes when the delay is over.
+    for name, advice in (("a", "You have no vote"), ("b", "waits for the delay")):
+        phone = Phone(world, monkeypatch, name)
+        (notice,) = phone.news()
+        assert "1 lost node is replaced for ever" in notice
+        assert f"Request {request.intent.request_id}" in notice
+        assert advice in notice
+        world.restart(name)
+        assert phone.news() == []
+
+
+def test_r33_an_unexpected_request_is_rejected_on_the_node(keyed: World, monkeypatch) -> None:
+    keyed.nodes["a"].add_passkey(Authenticator().credential("blue key"))
+    phone, request = Phone(keyed, monkeypatch), text_to_sign(keyed)
+    (text,) = phone.news()
+    assert f"If you did not expect this, run `reject {request.intent.request_id}` on your node" in text
+
+
+def test_a_long_notification_fits_ntfy_and_keeps_its_warnings(keyed: World, monkeypatch) -> None:
+    phone = Phone(keyed, monkeypatch)
+    calls = (transaction(USDC, call(f"claim{nonce}(uint256)", nonce), nonce=nonce) for nonce in range(64))
+    keyed.ask.sign(Batch("ecdsa", "keccak256", tuple(map(BatchItem, calls))))
+    payees = (Payee(f"\u00fc{each}", "chain 1", evm_address(bytes([each + 1]) * 20)) for each in range(100))
+    change_policy(keyed, book=Book(tuple(payees)), erase_grace=5)
+    texts = phone.news()
+    assert max(len(each.encode()) for each in texts) <= MAX_NOTIFICATION_BYTES
+    change, signature = sorted(texts, key=lambda each: "Change the rules" not in each)
+    assert "Nobody here can tell all that this does" in signature
+    assert "LESS STANDS IN THE WAY: Retired shares" in change
+    assert "This lifts every freeze" in change
+    assert f"{100 - change.count(': Payee ')} more new or changed entries" in change
+    assert all("Decide on your node" in each and each.endswith("/") for each in texts)
+
+
+@pytest.mark.parametrize("stage", ["decoding", "describing"])
+def test_an_error_about_one_request_stops_nothing_else(keyed: World, monkeypatch, stage: str) -> None:
+    module, name = (intent_module, "read") if stage == "decoding" else (describe.meaning, "meaning")
+    working = getattr(module, name)
+
+    def faulty(subject, *arguments):
+        batch = subject if stage == "decoding" else subject.intent.sign
+        if batch is not None and batch.items[0].message == b"poison":
+            raise IndexError("a secret")
+        return working(subject, *arguments)
+
+    poison = text_to_sign(keyed, "poison")
+    texts = keyed.mailbox.documents(poison)
+    keyed.mailbox.requests.remove(poison)
+    keyed.mailbox.tamper = lambda _, answer: answer["requests"].append({"documents": texts})
+    monkeypatch.setattr(module, name, faulty)
+    phone, request = Phone(keyed, monkeypatch), text_to_sign(keyed)
+    assert ["> Invoice 17" in each for each in phone.news()] == [True]
+    keyed.restart("a")
+    store, record = keyed.store("a"), kept(keyed, poison)
+    assert "IndexError" in standing.in_words(store, record)
+    assert "a secret" not in standing.in_words(store, record)
+    assert keyed.command("a", "requests").exit_code == 0
+    assert "internal_error" in keyed.command("a", "approve", poison.digest, "--yes").output
+    sign(keyed, request, "a", "b")
+    assert request.state == SUCCEEDED
+
+
+@pytest.mark.parametrize("address", ["https://[ntfy", "https://ntfy]/topic", "mailtos://a:[b@host"])
+def test_an_address_that_is_no_url_is_refused(address: str) -> None:
+    with pytest.raises(NodeError) as caught:
+        channel.sender(address)
+    assert caught.value.code == "bad_channel"

@@ -1,0 +1,231 @@
+"""From its approval of a governance change, a node allows only what the old and the new state allow (R12)."""
+
+from dataclasses import replace
+
+import pytest
+
+from signers.store import store as store_module
+from signers.store.requests import ASK
+from tests.signers.builders import vault_policy
+from tests.signers.mailbox import SUCCEEDED, Request
+from tests.signers.notifications import Phone
+from tests.signers.test_backup import back_up, start_from
+from tests.signers.test_passkeys import kept, logged, own
+from tests.signers.test_signing import settle, sign
+from tests.signers.test_telling import text_to_sign
+from tests.signers.test_weaker_protection import change_policy
+from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
+from tests.wire.payments import BOOK, PAYEE, PAYEE_TEXT, transaction
+from wire.batch import Batch, BatchItem
+from wire.book import Book, Payee
+from wire.intent import SIGN
+
+PAYROLL = 'types = ["Sign"]\nvaults = ["*"]\nto = ["payroll"]\nmost = { ETH = "1" }\naction = "auto"'
+ASK_ALL = 'types = ["Sign", "PolicyChange"]\nvaults = ["*"]\naction = "ask"'
+
+
+def write_rules(world: World, *rules: str) -> None:
+    for name in world.names:
+        (world.state(name) / "policy.toml").write_text("\n[[rule]]\n".join(("version = 2", *rules)))
+
+
+def withheld(world: World, request: Request, *names: str) -> Request:
+    """Let these holders approve a change whose success the coordinator then hides."""
+    world.approve(request, *names)
+    world.mailbox.decrees.clear()
+    world.sync()
+    return request
+
+
+def pay(world: World, nonce: int = 1) -> Request:
+    message = transaction(PAYEE, value=10**17, nonce=nonce)
+    request = world.ask.sign(Batch("ecdsa", "keccak256", (BatchItem(message, (0, 1)),)))
+    world.sync("a")
+    return request
+
+
+@pytest.fixture
+def paying(keyed: World) -> World:
+    """Every node pays the recipient "payroll" by a rule."""
+    change = change_policy(keyed, book=BOOK)
+    keyed.approve(change, "a", "b")
+    keyed.announce()
+    keyed.ask.policy = change.new_policy
+    write_rules(keyed, PAYROLL, ASK_ALL)
+    assert own(keyed, pay(keyed, 0)) is not None
+    keyed.mailbox.requests[-1].state = "Cancelled"
+    return keyed
+
+
+@pytest.mark.parametrize(
+    "book", [Book(), Book((Payee("payroll", "chain 10", PAYEE_TEXT),))], ids=["removed", "moved"]
+)
+def test_r12_a_rule_does_not_pay_a_removed_recipient(paying: World, book: Book) -> None:
+    withheld(paying, change_policy(paying, book=book), "a", "b")
+    paying.restart("a")
+    request = pay(paying)
+    assert (kept(paying, request).verdict, own(paying, request)) == (ASK, None)
+    write_rules(paying, PAYROLL)
+    assert kept(paying, pay(paying, 2)).code == "pending_change"
+
+
+@pytest.mark.paired
+def test_r12_an_earlier_approval_by_a_rule_is_not_used_after_the_change(paying: World) -> None:
+    request = pay(paying)
+    withheld(paying, change_policy(paying, book=Book()), "a")
+    settle(paying, request)
+    assert paying.node_id("a") in request.ceremony.dealers
+    assert request.ceremony.reason == "not_automatic"
+
+
+def test_r12_a_stricter_policy_binds_votes_and_requesters_at_once(keyed: World) -> None:
+    withheld(keyed, change_policy(keyed, required_approvals=3), "a", "b")
+    sign(keyed, request := text_to_sign(keyed), "a", "b")
+    assert request.ceremony.reason == "pending_change"
+    creators = {**vault_policy().creators, SIGN: ("admin",)}
+    withheld(keyed, change_policy(keyed, creators=creators), "a")
+    request = text_to_sign(keyed)
+    keyed.sync("a")
+    assert "lets no robot ask for Sign" in kept(keyed, request).message
+    # The requests that repair a vault are not restricted.
+    keyed.run(keyed.ask.refresh())
+
+
+@pytest.mark.parametrize("verified", [False, True])
+def test_r12_a_change_ends_a_signature_that_the_coordinator_holds_back(keyed: World, verified: bool) -> None:
+    change = change_policy(keyed, required_approvals=3)
+    keyed.sync()
+    request = text_to_sign(keyed)
+    keyed.approve(request, "a", "b")
+    keyed.sync("a", "b")
+    for name in "bc" if verified else "a":
+        keyed.nodes[name].approve(kept(keyed, change, name))
+        keyed.nodes[name].deliver()
+    keyed.announce("a")
+    settle(keyed, request)
+    assert ("unknown_policy" if verified else "pending_change") in logged(keyed)
+    assert request.state != SUCCEEDED
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("original_main", "signs"), [("retired", ""), ("signing", ASK)])
+def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, original_main, signs) -> None:
+    world = make_world(*"abde")
+    world.keygen("ab")
+    world.run(world.ask.share_to("signing", "de"))
+    withheld(world, world.ask.role_change("signing", original_main=original_main), *"abde")
+    signature, sharing = text_to_sign(world), world.ask.share_to("another", "de")
+    world.sync("a")
+    assert kept(world, signature).code == ("" if signs else "pending_change")
+    assert kept(world, sharing).code == "pending_change"
+
+
+def test_r12_only_the_holder_lifts_the_restriction_of_a_failed_change(paying: World, monkeypatch) -> None:
+    change = withheld(paying, change_policy(paying, book=Book()), "a")
+    phone, request_id = Phone(paying, monkeypatch), change.intent.request_id
+    change.state = "Rejected"
+    (notice,) = phone.news()
+    assert "the coordinator reports it as Rejected" in notice
+    assert f"changes lift {request_id}" in notice
+    start_from(paying, "a", back_up(paying))
+    write_rules(paying, PAYROLL)
+    request = pay(paying)
+    assert kept(paying, request).code == "pending_change"
+    assert request_id in paying.command("a", "changes", "list").output
+    assert paying.command("a", "changes", "lift", request_id, input="n\n").exit_code == 1
+    assert "no_pending_change" in paying.command("a", "changes", "lift", "1", "--yes").output
+    assert paying.command("a", "changes", "lift", request_id, input="y\n").exit_code == 0
+    paying.sync("a")
+    assert own(paying, request) is not None
+
+
+def test_r12_the_holder_hears_of_a_change_that_expires_unverified(keyed: World, monkeypatch) -> None:
+    withheld(keyed, change_policy(keyed, required_approvals=3), "a", "b")
+    phone = Phone(keyed, monkeypatch)
+    assert phone.news() == []
+    monkeypatch.setattr(store_module, "clock", lambda: now_ms() + DAY)
+    (notice,) = phone.news()
+    assert "it expired before your node saw a proof" in notice
+    assert phone.news() == []
+
+
+def test_r12_only_the_same_change_ends_a_restriction(keyed: World) -> None:
+    stricter, failed, retried = (change_policy(keyed, **each) for each in ({"required_approvals": 3}, {}, {}))
+    for request in (stricter, failed):
+        keyed.approve(request, "a")
+    keyed.approve(retried, "a", "b")
+    keyed.announce("a")
+    assert [each.digest for each in keyed.store("a").pending_changes.all()] == [stricter.digest]
+
+
+@pytest.fixture
+def with_signing_group(make_world) -> World:
+    """Main is a and b. The Signing group, 2 of 3, has the service signer s."""
+    world = make_world(*"abdes", kinds={"s": "service"})
+    world.keygen("ab")
+    world.run(world.ask.share_to("signing", "des"))
+    return world
+
+
+@pytest.mark.slow
+def test_r12_a_change_is_in_force_when_no_signing_quorum_can_avoid_it(with_signing_group: World) -> None:
+    world = with_signing_group
+
+    def state(*names: str) -> str:
+        world.announce(*names, "a")
+        return " ".join(world.command("a", "show", change.intent.request_id).output.split())
+
+    change = change_policy(world, erase_grace=1)
+    world.approve(change)
+    assert "not verified by this node" in world.command("a", "show", change.digest).output
+    assert "0 of the 2 required nodes of group signing" in state()
+    # The service signer's statement is worth nothing, so s and e could still sign under the old policy.
+    assert "1 of the 2 required nodes of group signing" in state("d", "s")
+    statements, e = world.mailbox.policy_statements, world.node_id("e")
+    forged = replace(statements[world.node_id("d")], node_id=e)
+    statements[e] = forged.signed_by(world.nodes["d"].identity.sign)
+    assert "in force" not in state()
+    world.mailbox.tamper_policies = lambda _, news: news.update(groups=news["groups"][:1])
+    assert "has not shown the current holders of group signing" in state("e")
+    world.mailbox.tamper_policies = None
+    assert "in force: every signing quorum" in state()
+    assert "in force" in world.command("a", "changes", "list").output
+    assert "the change is in force" in world.command("a", "requests", "--all").output
+
+
+@pytest.mark.slow
+def test_r12_a_group_that_only_other_nodes_know_is_not_overlooked(make_world) -> None:
+    world = make_world(*"abcde")
+    world.keygen("abc")
+    only_main = world.mailbox.policies(world.mailbox.policy_statements[world.node_id("a")]).groups
+    world.mailbox.tamper_policies = lambda _, news: news.update(groups=[each.to_json() for each in only_main])
+    world.run(world.ask.share_to("signing", "de", eligible=(world.node_id("b"), world.node_id("c"))))
+    assert world.store("a").anchors.groups(VAULT) == [GROUP]
+    world.approve(change_policy(world, erase_grace=1), "a", "b")
+    world.announce("b", "c", "a")
+    assert (
+        "has not shown the current holders of group signing" in world.command("a", "changes", "list").output
+    )
+
+
+@pytest.mark.slow
+def test_r16_a_role_change_is_in_force_when_the_old_main_group_has_stopped(with_signing_group: World) -> None:
+    world = with_signing_group
+    world.approve(world.ask.role_change("signing"), *"abde")
+    world.announce("e", "d")
+    assert "0 of the 1 required nodes of group group" in world.command("d", "changes", "list").output
+    world.announce("a", "d")
+    assert "in force" in world.command("d", "changes", "list").output
+    # The retired group need not confirm later changes.
+    change = change_policy(world, group_id="signing", erase_grace=1)
+    world.approve(change, "d", "e")
+    world.announce("e", "d")
+    assert "in force" in world.command("d", "show", change.digest).output
+
+
+def test_a_roster_that_is_not_the_certified_one_confirms_nothing(keyed: World) -> None:
+    keyed.approve(change_policy(keyed, erase_grace=1), "a", "b")
+    easier = replace(keyed.mailbox.groups[GROUP].manifest, threshold=3).encode().decode()
+    keyed.mailbox.tamper_policies = lambda _, news: news["groups"][0].update(manifest=easier)
+    keyed.announce("a")
+    assert "in force" not in keyed.command("a", "changes", "list").output

@@ -1,0 +1,112 @@
+"""The node route that relays policy statements (wire.policy_statement) and delivers governance changes.
+
+The coordinator only relays here: every node verifies the response against its own trust anchor.
+"""
+
+from typing import Any
+
+from django.db import transaction
+from django.db.models import Max
+
+from tss import policy_news, proofs
+from tss.documents import intent_of, manifest_of
+from tss.models import Ceremony, CeremonyState, PolicyStatement, ShareSet, TssRequest
+from tss.nodes.calls import Call, authenticate, parse_body
+from vaults import services as vaults
+from vaults.errors import ErrorCode, ServiceError, invalid
+from vaults.models import Node, Vault
+from vaults.selectors import parse_id
+from wire import policy_statement
+from wire.canonical import Json
+from wire.fields import Fields, WireError
+from wire.intent import POLICY_CHANGE
+
+# A node that is further behind sends a new statement, and gets the next page.
+_MAX_CHANGES = 256
+
+
+def exchange(call: Call) -> dict[str, Json]:
+    """Store the node's statement, and return what the node needs to catch up and to count the others.
+
+    Raises ServiceError as tss.nodes.calls.sync; 2028 for a vault in which the node never held a share.
+    """
+    node = authenticate(call)
+    try:
+        fields = Fields(parse_body(call), "body")
+        statement = policy_statement.PolicyStatement.from_json(fields.take("statement"), "body.statement")
+        fields.end()
+    except WireError as error:
+        raise invalid(error.field.removeprefix("body."), error.message) from None
+    if statement.node_id != node.pk or not statement.verify(bytes.fromhex(node.signing_key)):
+        raise invalid("statement.signature", "is not this node's signature")
+    vault = _vault(node, statement.vault_id)
+    _store(node, vault, statement)
+    # The sets are read before the changes. A node that learned of a newer set of the Main group would refuse
+    # a change that an older set decided.
+    sets = _signing_sets(vault)
+    missed = _missed_changes(vault, statement)
+    page, sets = missed[:_MAX_CHANGES], sets if len(missed) <= _MAX_CHANGES else []
+    known = {each.certificate_hash.hex() for each in statement.groups}
+    tips = {
+        *proofs.named_sets(intent_of(each.intent) for each in page),
+        *(each.certificate_hash for each in sets),
+    }
+    others = PolicyStatement.objects.filter(vault=vault, statement__isnull=False).exclude(node=node)
+    answer: dict[str, Any] = {
+        "certificates": [proofs.to_base64(each) for each in proofs.path_of(tips, known)],
+        "decrees": [proofs.as_decree(each) for each in page],
+        "groups": [{"manifest": each.manifest, "certificate_hash": each.certificate_hash} for each in sets],
+        "statements": list(others.order_by("pk").values_list("statement", flat=True)),
+    }
+    return answer
+
+
+def _vault(node: Node, vault_id: str) -> Vault:
+    key = parse_id(vault_id)
+    # A node adopts its share a moment before the coordinator publishes the set, so the open ceremony is read
+    # first: by the time of the second query it is either still open or published.
+    running = Ceremony.objects.filter(
+        vault=key, state=CeremonyState.OPEN, changes_shares=True, members__node=node
+    )
+    held = ShareSet.objects.filter(group__vault=key, ceremony__members__node=node)
+    if key is None or not (running.exists() or held.exists()):
+        raise ServiceError(ErrorCode.NOT_FOUND, "this node has never held a share of such a vault")
+    return Vault.objects.get(pk=key)
+
+
+def _store(node: Node, vault: Vault, statement: policy_statement.PolicyStatement) -> None:
+    signed = statement.to_json()
+    with transaction.atomic():
+        vaults.hold_vault(vault)
+        row = PolicyStatement.objects.filter(vault=vault, node=node)
+        if row.values_list("statement", flat=True).first() != signed:
+            policy_news.mark(vault.pk)
+        PolicyStatement.objects.update_or_create(
+            vault=vault, node=node, defaults={"statement": signed, "has_news": False}
+        )
+
+
+def _signing_sets(vault: Vault) -> list[ShareSet]:
+    """Return the latest set of each Main and Signing group. Deleted and retired groups still have shares."""
+    ids = (
+        ShareSet.objects.filter(group__vault=vault)
+        .values("group")
+        .annotate(latest=Max("pk"))
+        .values("latest")
+    )
+    latest = ShareSet.objects.filter(pk__in=ids).order_by("pk")
+    return [each for each in latest if manifest_of(each.manifest).role != "recovery"]
+
+
+def _missed_changes(vault: Vault, statement: policy_statement.PolicyStatement) -> list[TssRequest]:
+    """Return the governance changes from the first one that the node has not applied."""
+    changes = proofs.decrees_of(vault.pk)
+    for position, each in enumerate(changes):
+        intent = intent_of(each.intent)
+        if intent.type == POLICY_CHANGE:
+            missed = intent.policy_hash == statement.policy_hash
+        else:
+            missed = intent.not_before > statement.main_since
+        if missed:
+            return changes[position:]
+    return []
