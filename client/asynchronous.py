@@ -8,7 +8,7 @@ import httpx2
 
 from . import steps
 from .answers import Address, Answer, Descriptors, Explanation, RequestData
-from .payloads import Wanted, sign_request
+from .payloads import Wanted, erase_request, sign_request
 from .site import Site
 from .steps import HOUR_S, Requests, Steps
 
@@ -85,6 +85,12 @@ class AsyncVault:
     async def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[Wanted]) -> "AsyncRequest":
         body, once = sign_request(wanted), wanted.get("idempotency_key", "")
         return await self._client.run(self._client._requests.make_and_wait(self.id, body, once, timeout))
+
+    async def erase(
+        self, group_id: str, *, description: str = "", idempotency_key: str = ""
+    ) -> "AsyncRequest":
+        body = erase_request(group_id, description)
+        return await self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
 
 class AsyncRequest(RequestData):

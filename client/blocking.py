@@ -8,7 +8,7 @@ import httpx2
 
 from . import steps
 from .answers import Address, Answer, Descriptors, Explanation, RequestData
-from .payloads import Wanted, sign_request
+from .payloads import Wanted, erase_request, sign_request
 from .site import Site
 from .steps import HOUR_S, Requests, Steps
 
@@ -104,6 +104,11 @@ class Vault:
         """`sign(...).wait(timeout)`, in one call to the site where rules approve."""
         body, once = sign_request(wanted), wanted.get("idempotency_key", "")
         return self._client.run(self._client._requests.make_and_wait(self.id, body, once, timeout))
+
+    def erase(self, group_id: str, *, description: str = "", idempotency_key: str = "") -> "Request":
+        """Request that a group's nodes erase their shares. The Main group approves this on its nodes."""
+        body = erase_request(group_id, description)
+        return self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
     def eth_account(self, index: int = 0, *, timeout: float = HOUR_S) -> "VaultAccount":
         """An account of eth-account, for web3.py. timeout: how long each signature is waited for."""

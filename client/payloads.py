@@ -60,6 +60,11 @@ def sign_request(wanted: Wanted) -> dict[str, Any]:
     return body | ({"target_group_id": wanted["group"]} if "group" in wanted else {})
 
 
+def erase_request(group_id: str, description: str) -> dict[str, Any]:
+    """Return the body of an Erase request."""
+    return {"type": "Erase", "target_group_id": group_id, "description": description}
+
+
 def _evm(value: Any) -> str:
     return unsigned(value).hex() if isinstance(value, Mapping) else _hex(value)
 

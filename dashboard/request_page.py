@@ -72,17 +72,19 @@ class Ballot:
 
 @dataclass(frozen=True)
 class Meter:
-    """One vote. side: source or target; signs: on a signature, not on shares."""
+    """One vote. side: source or target; type: of the request."""
 
     side: str
     have: int
     need: int
     ballots: tuple[Ballot, ...]
-    signs: bool
+    type: str
 
     @property
     def title(self) -> str:
-        if self.signs:
+        if self.type == RequestType.ERASE:
+            return "Holders of the Main group"
+        if self.type == RequestType.SIGN:
             return "Holders who may sign"
         return "Holders who give" if self.side == SOURCE else "Holders who receive or keep"
 
@@ -206,7 +208,7 @@ def meters(viewer: Viewer, request: TssRequest) -> tuple[Meter, ...]:
             len(tally.received),
             tally.vote.needed,
             tuple(ballot(node_id, tally) for node_id in tally.vote.node_ids),
-            request.type == RequestType.SIGN,
+            request.type,
         )
         for tally in readable_tallies(request, decisions)
     )

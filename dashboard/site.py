@@ -59,6 +59,7 @@ class QuorateAdminSite(AdminSite):
             ),
             path("vault/", page(views.vaults), name="vaults"),
             path("vault/<id:vault_id>/", page(views.vault), name="vault"),
+            path("vault/<id:vault_id>/group/<id:group_id>/", page(views.group), name="group"),
             path("vault/<id:vault_id>/addresses.json", page(downloads.addresses), name="vault_addresses"),
             path("nodes/", page(views.nodes), name="nodes"),
             path("states/", page(views.states), name="states"),

@@ -13,7 +13,7 @@ from django.urls import reverse
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_safe
 
-from dashboard import acts, addresses, finding, pictures, selectors, survival, words
+from dashboard import acts, addresses, finding, group_page, pictures, selectors, survival, words
 from dashboard import request_page as requests
 from dashboard.beginning import first_steps
 from dashboard.freezing import freezing
@@ -157,6 +157,7 @@ def vault(request: HttpRequest, viewer: Viewer, vault_id: str) -> Page:
         "addresses": addresses.context(row, request.GET),
         "proved_at": backups.proved_at(row),
         "groups": [(group, times.get(group.pk)) for group in groups],
+        "former_groups": group_page.former_groups(row),
         "holders": [(holder, holder.node_id in gone) for holder in holders.values()],
         "gone": gone & set(holders),
         "outlook": survival.outlook(in_use, gone),
@@ -166,6 +167,14 @@ def vault(request: HttpRequest, viewer: Viewer, vault_id: str) -> Page:
         "survival": survival.table(in_use),
         "newest": selectors.newest_requests(viewer, vault=row),
     }
+
+
+def group(request: HttpRequest, viewer: Viewer, vault_id: str, group_id: str) -> Page:
+    vault = found_vault(viewer, vault_id)
+    row = group_page.find(vault, group_id)
+    if row is None:
+        raise Http404("group")
+    return "dashboard/group.html", group_page.context(viewer, vault, row)
 
 
 def nodes(request: HttpRequest, viewer: Viewer) -> Page:

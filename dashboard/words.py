@@ -6,7 +6,7 @@ from itertools import chain
 
 from tss.documents import intent_of
 from tss.models import RequestType, State, TssRequest
-from vaults.models import GroupStatus, GroupType
+from vaults.models import Group, GroupStatus, GroupType
 from wire.canonical import CanonicalError
 from wire.effects.effect import NETWORK, Pay, Text
 from wire.effects.words import is_clear
@@ -24,6 +24,7 @@ _TYPES = {
     RequestType.EXPORT: "Give the private key out",
     RequestType.ROLE_CHANGE: "Change the Main group",
     RequestType.POLICY_CHANGE: "Change the rules",
+    RequestType.ERASE: "Erase a group's shares",
 }
 _STATES = {
     State.AWAITING_APPROVAL: "Waits for approval",
@@ -73,7 +74,7 @@ TYPES, STATES = ({str(name): words for name, words in table.items()} for table i
 _GROUP_WORDS = {str(name): words for table in (_GROUPS, _GROUP_STATES) for name, words in table.items()}
 _NAMES: dict[str, str] = {**TYPES, **STATES, **_GROUP_WORDS, **_EVENTS}
 
-_GROUP = re.compile(r"\b(Main|Signing|Recovery) group [0-9a-f]{8}\b")
+_GROUP = re.compile(r"\b(?:the (former ))?(Main|Signing|Recovery) group [0-9a-f]{8}\b")
 _RULES = re.compile(r" \((?:[RPNAWTDC]\d\d?(?:, )?)+\)")
 _TERMS = {
     # In sentences.
@@ -109,7 +110,7 @@ def plain(sentence: str) -> str:
 def named(sentence: str, request: TssRequest) -> str:
     """What a request would do, with names where the signed text has the beginnings of ids; reads `vault`."""
     vault = f"vault {short(str(request.vault_id))}"
-    return _GROUP.sub(r"the \1 group", sentence.replace(vault, f"vault “{request.vault.name}”"))
+    return _GROUP.sub(r"the \1\2 group", sentence.replace(vault, f"vault “{request.vault.name}”"))
 
 
 def title(request: TssRequest) -> str:
@@ -120,7 +121,15 @@ def title(request: TssRequest) -> str:
         return f"Give shares to a {name_of(request.target_group.type)}"
     if request.type == RequestType.REFRESH:
         return f"Renew the shares of the {name_of(request.target_group.type)}"
+    if request.type == RequestType.ERASE:
+        return f"Erase the shares of a {group_name(request.target_group)}"
     return name_of(request.type)
+
+
+def group_name(group: Group) -> str:
+    """Return the group's type as pages show it."""
+    former = group.type == GroupType.MAIN and group.status == GroupStatus.UNAVAILABLE
+    return f"{'former ' * former}{name_of(group.type)}"
 
 
 @lru_cache(maxsize=2048)

@@ -7,10 +7,11 @@ from django import forms
 from django.http import Http404, HttpRequest, HttpResponse
 from django.urls import reverse
 
-from dashboard.words import name_of
+from dashboard import group_page
+from dashboard.words import group_name, name_of
 from desk.asking import Note, ask
 from desk.frame import done, page, refuse
-from desk.holders import Holders
+from desk.holders import Holders, group_label
 from desk.vaults import GroupField, groups_with_shares, vault_desk
 from tss.builders import Wish
 from tss.models import OPEN_STATES, RequestType, TssRequest
@@ -131,6 +132,33 @@ def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
         lead="Enough of today's holders give new shares to those whom you choose here. The key and its "
         "addresses stay.",
         back=reverse("admin:vault", args=[vault.id]),
+    )
+
+
+@page
+def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
+    """Request that a group's nodes erase their shares."""
+    desk, vault = vault_desk(request, vault_id)
+    group = group_page.find(vault, group_id)
+    if group is None:
+        raise Http404("group")
+
+    def make(values: dict[str, Any]) -> TssRequest:
+        return create_request(
+            Wish(actor=desk.actor, vault=vault, type=RequestType.ERASE, target_group_id=group_id, **values)
+        )
+
+    return ask(
+        desk,
+        Note(desk.posted),
+        make,
+        title=f"Erase the shares of a {group_name(group)} of {vault.name}",
+        lead="The Main group approves this on its nodes and proves that it can still use the key. The nodes "
+        "of this group then stop using their shares, and erase them after the vault's grace period.",
+        about=f"{group_name(group)}: {group_label(group)}",
+        # The preview shows the same warning from the intent.
+        caution=group_page.last_recovery_warning(group) if desk.posted is None else "",
+        back=reverse("admin:group", args=[vault.id, group.id]),
     )
 
 

@@ -56,6 +56,7 @@ urlpatterns = [
     path(f"{_VAULT}export/", transfers.export, name="export"),
     path(f"{_VAULT}group/", vaults.new_group, name="new_group"),
     path(f"{_VAULT}group/<id:group_id>/holders/", shares.reshare, name="reshare"),
+    path(f"{_VAULT}group/<id:group_id>/erase/", shares.erase, name="erase"),
     path(f"{_VAULT}refresh/", shares.refresh, name="refresh"),
     path(f"{_VAULT}schedule/", shares.schedule, name="schedule"),
     path(f"{_VAULT}recover/", lost.recover, name="recover"),

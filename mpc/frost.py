@@ -8,9 +8,10 @@ look guilty of a bad partial signature.
 """
 
 import secrets
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from mpc import key_proof
 from mpc.certificate import Statement
 from mpc.curves import SCALAR_SIZE
 from mpc.encoding import HASH_SIZE, parse_record, tagged_hash
@@ -25,7 +26,7 @@ from mpc.errors import (
 from mpc.frost_items import FrostItem, FrostSession, frost_items
 from mpc.keyshare import KeyShare
 from mpc.protocol import BROADCAST, Outgoing
-from mpc.signing import Signature, SigningContext, SigningStep
+from mpc.signing import KEY_PROOF, Signature, SigningContext, SigningStep
 
 ROUND_NONCES, ROUND_SIGNATURES, FINISHED = range(3)
 RANDOM_SIZE = 32
@@ -38,7 +39,8 @@ class Frost:
     context: SigningContext
     index: int
     round: int
-    _secshare: bytes = field(repr=False)
+    # One for each item.
+    _secshares: tuple[bytes, ...] = field(repr=False)
     _items: tuple[FrostItem, ...] = field(repr=False)
     _secnonces: tuple[bytearray, ...] = field(repr=False)
     # The own body of the current round.
@@ -59,15 +61,15 @@ class Frost:
         context.check_set(share.statement)
         if index != share.index or index not in context.indices:
             raise InvalidParameters("index", "must be the share's, and a signer's")
-        secshare, session_id = share.secret_share(context.curve.name), context.session_id()
-        items = frost_items(context, share.statement)
+        items, session_id = _items(context, share.statement), context.session_id()
+        secshares = tuple(share.secret_share(item.curve.name) for item in items)
         nonces = [
             item.nonce_gen(index, secshare, random(RANDOM_SIZE), session_id + number.to_bytes(2, "big"))
-            for number, item in enumerate(items)
+            for number, (item, secshare) in enumerate(zip(items, secshares, strict=True))
         ]
         body = b"".join(pubnonce for _, pubnonce in nonces)
         secnonces = tuple(secnonce for secnonce, _ in nonces)
-        machine = cls(context, index, ROUND_NONCES, secshare, items, secnonces, body)
+        machine = cls(context, index, ROUND_NONCES, secshares, items, secnonces, body)
         return machine, SigningStep(outgoing=(Outgoing(ROUND_NONCES, BROADCAST, body),))
 
     @property
@@ -89,8 +91,8 @@ class Frost:
             return SigningStep(signatures=_aggregate(self.context, self._echo, self._sessions, everyones))
         self._echo, self._sessions = _open(self.context, self._items, everyones)
         self._body = self._echo + b"".join(
-            session.sign(self.index, self._secshare, secnonce)
-            for session, secnonce in zip(self._sessions, secnonces, strict=True)
+            session.sign(self.index, secshare, secnonce)
+            for session, secshare, secnonce in zip(self._sessions, self._secshares, secnonces, strict=True)
         )
         self.round = ROUND_SIGNATURES
         return SigningStep(outgoing=(Outgoing(ROUND_SIGNATURES, BROADCAST, self._body),))
@@ -100,8 +102,12 @@ def combine(
     context: SigningContext, statement: Statement, transcript: Mapping[int, Mapping[int, bytes]]
 ) -> tuple[Signature, ...]:
     """What every signer's machine ends with, from the public bodies: see mpc.schemes.combine."""
-    echo, sessions = _open(context, frost_items(context, statement), transcript[ROUND_NONCES])
+    echo, sessions = _open(context, _items(context, statement), transcript[ROUND_NONCES])
     return _aggregate(context, echo, sessions, transcript[ROUND_SIGNATURES])
+
+
+def _items(context: SigningContext, statement: Statement) -> tuple[FrostItem, ...]:
+    return (key_proof.items if context.protocol == KEY_PROOF else frost_items)(context, statement)
 
 
 def _open(
@@ -109,7 +115,7 @@ def _open(
 ) -> tuple[bytes, tuple[FrostSession, ...]]:
     """(hash of round 0, a session for each item)."""
     pubnonces = {
-        index: _split(index, "pubnonces", bodies[index], len(items), items[0].pubnonce_size)
+        index: _split(index, "pubnonces", bodies[index], [item.pubnonce_size for item in items])
         for index in context.indices
     }
     echo = tagged_hash("quorate/frost-echo/v1", context.session_id(), *(bodies[i] for i in context.indices))
@@ -125,7 +131,7 @@ def _aggregate(
     psigs = {}
     for index in context.indices:
         seen, listed = bodies[index][:HASH_SIZE], bodies[index][HASH_SIZE:]
-        psigs[index] = _split(index, "psigs", listed, len(sessions), SCALAR_SIZE)
+        psigs[index] = _split(index, "psigs", listed, [SCALAR_SIZE] * len(sessions))
         if seen != echo:
             raise FaultyParticipantOrCoordinator(index, ECHO_MISMATCH, "has seen other nonces")
     return tuple(
@@ -134,8 +140,10 @@ def _aggregate(
     )
 
 
-def _split(index: int, name: str, body: bytes, count: int, size: int) -> tuple[bytes, ...]:
+def _split(index: int, name: str, body: bytes, sizes: Sequence[int]) -> tuple[bytes, ...]:
     try:
-        return parse_record(body, count * size, lambda reader: reader.vector(count, size, name))
+        return parse_record(
+            body, sum(sizes), lambda reader: tuple(reader.fixed(size, name) for size in sizes)
+        )
     except EncodingError as error:
         raise MalformedMessage(index, error.field, error.detail) from None

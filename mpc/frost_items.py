@@ -7,13 +7,12 @@ tweak of the root; RFC 9591 knows no tweaks, so each share moves by the scalar t
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import ClassVar
 
 from coincurve import PublicKeyXOnly
 
 from mpc import bip445, rfc9591
 from mpc.certificate import Statement, is_signed
-from mpc.curves import ED25519, SECP256K1, Point
+from mpc.curves import ED25519, SECP256K1, Curve, Point
 from mpc.encoding import tagged_hash
 from mpc.errors import EncodingError, FaultyParticipant, MalformedMessage, PointAtInfinity, UnknownFault
 from mpc.signing import SCHEMES, SIGN_BIP340, Item, Signature, SigningContext, Tweak, derive
@@ -60,7 +59,8 @@ class FrostSession(ABC):
 class FrostItem(ABC):
     """An item before the first round. pubnonce_size: bytes; own_pubnonce: what `nonce_gen` gave."""
 
-    pubnonce_size: ClassVar[int]
+    curve: Curve
+    pubnonce_size: int
     own_pubnonce = b""
 
     @abstractmethod
@@ -97,6 +97,7 @@ _signers_context = lru_cache(maxsize=256)(bip445.SignersContext)
 
 
 class _Bip340Item(FrostItem):
+    curve = SECP256K1
     pubnonce_size = bip445.PUBNONCE_SIZE
 
     def __init__(self, statement: Statement, signers_ctx: bip445.SignersContext, item: Item) -> None:
@@ -147,6 +148,7 @@ class _Bip340Session(FrostSession):
 
 
 class _Ed25519Item(FrostItem):
+    curve = ED25519
     pubnonce_size = 2 * ED25519.point_size
 
     def __init__(self, statement: Statement, pubshares: Mapping[int, bytes], item: Item, rule: str) -> None:

@@ -19,8 +19,8 @@ def proof_size(curve: Curve) -> int:
 def prove(curve: Curve, ssid: bytes, index: int, secret: bytes, public: Point, nonce: bytes) -> bytes:
     """Prove knowledge of `secret` behind `public`; `nonce` is a fresh secret scalar, never used twice."""
     commitment = curve.base_multiply(nonce)
-    challenge = _challenge(curve, ssid, index, public, commitment.encoded)
-    response = curve.scalar_add(curve.scalar_multiply(challenge, secret), nonce)
+    factor = challenge(curve, ssid, index, public, commitment.encoded)
+    response = curve.scalar_add(curve.scalar_multiply(factor, secret), nonce)
     return commitment.encoded + response
 
 
@@ -29,16 +29,17 @@ def is_valid(curve: Curve, ssid: bytes, index: int, public: Point, proof: bytes)
     if len(proof) != proof_size(curve):
         return False
     commitment = proof[: curve.point_size]
-    challenge = _challenge(curve, ssid, index, public, commitment)
+    factor = challenge(curve, ssid, index, public, commitment)
     try:
         response = curve.base_multiply(curve.parse_scalar(proof[curve.point_size :]))
         # Comparing encodings also refuses every non-canonical nonce point, without a validation of its own.
-        return curve.subtract(response, curve.multiply(public, challenge)).encoded == commitment
+        return curve.subtract(response, curve.multiply(public, factor)).encoded == commitment
     except (EncodingError, PointAtInfinity):
         return False
 
 
-def _challenge(curve: Curve, ssid: bytes, index: int, public: Point, commitment: bytes) -> bytes:
+def challenge(curve: Curve, ssid: bytes, index: int, public: Point, commitment: bytes) -> bytes:
+    """Return the Fiat-Shamir challenge for an encoded nonce point."""
     fields = (ssid, index.to_bytes(2, "big"), curve.name.encode(), public.encoded, commitment)
     wide = tagged_hash("quorate/pop/v1", b"\x00", *fields) + tagged_hash("quorate/pop/v1", b"\x01", *fields)
     return curve.scalar_from_uniform(wide)

@@ -26,6 +26,8 @@ SIGN_ED25519_COBO = "sign-ed25519-cobo/1"
 SIGN_ECDSA_1 = "sign-ecdsa/1"
 # No signature, but the same people with the same shares in the same kind of session (mpc.export).
 EXPORT = "export/1"
+# One signature for each curve, which proves that the signers can use the key (mpc.key_proof).
+KEY_PROOF = "key-proof/1"
 MAX_ITEMS = 64
 MAX_MESSAGE = 128 * 1024
 MAX_STEPS, MAX_TWEAKS = 255, 8
@@ -64,6 +66,7 @@ SCHEMES = {
     SIGN_ED25519: Scheme("ed25519", _FROST, early=True),
     SIGN_ED25519_COBO: Scheme("ed25519", _FROST, rule=COBO, early=True),
     EXPORT: Scheme("", (Delivery.BROADCAST,)),
+    KEY_PROOF: Scheme("", _FROST),
 }
 
 

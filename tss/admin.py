@@ -8,6 +8,7 @@ from audit.read_only_admin import ReadOnlyAdmin
 from tss.models import (
     Approval,
     Ceremony,
+    Erasure,
     Evidence,
     Freeze,
     Introduction,
@@ -151,3 +152,9 @@ class ReportedSetAdmin(ReadOnlyAdmin):
 @admin.register(Owner)
 class OwnerAdmin(ReadOnlyAdmin):
     list_display = ("vault", "process", "leased_until", "fence")
+
+
+@admin.register(Erasure)
+class ErasureAdmin(ReadOnlyAdmin):
+    organisation_path = "request__organisation"
+    list_display = ("request", "group", "valid_until")

@@ -29,6 +29,7 @@ class RequestType(models.TextChoices):
     EXPORT = "Export"
     ROLE_CHANGE = "RoleChange"
     POLICY_CHANGE = "PolicyChange"
+    ERASE = "Erase"
 
 
 COMPATIBLE_TYPES = (RequestType.KEY_GEN, RequestType.KEY_GEN_FROM_KEY_GROUP, RequestType.RECOVERY)
@@ -430,6 +431,18 @@ class SigningResult(models.Model):
 
     def __str__(self) -> str:
         return f"{len(self.signatures)} signatures"
+
+
+class Erasure(models.Model):
+    """A successful Erase: the Main group's proof (wire.erase), which nodes accept until `valid_until`."""
+
+    request = models.OneToOneField(TssRequest, on_delete=models.CASCADE, related_name="erasure")
+    group = models.ForeignKey(Group, on_delete=models.PROTECT, related_name="erasures")
+    proof = models.BinaryField()
+    valid_until = models.DateTimeField()
+
+    def __str__(self) -> str:
+        return f"Erase of group {self.group_id}"
 
 
 class EvidenceKind(models.TextChoices):

@@ -60,8 +60,21 @@ def question(request: TssRequest, proved: Proved) -> Question:
 
 def documents(request: TssRequest, proved: Proved = NOTHING) -> dict[str, Any]:
     """All that a node needs to judge the request and has not `proved` (docs/protocol.md, section 5)."""
+    past = decrees_of(request.vault_id, proved.decrees_until) if intent_of(request.intent).source else []
+    return _documents(request, past, proved)
+
+
+def documents_as_of(request: TssRequest) -> dict[str, Any]:
+    """Return all documents of a successful request, without the governance changes that came after it."""
+    ended = _succeeded_at(request)
+    past = [
+        each for each in decrees_of(request.vault_id, NOTHING.decrees_until) if _succeeded_at(each) <= ended
+    ]
+    return _documents(request, past, NOTHING)
+
+
+def _documents(request: TssRequest, past: list[TssRequest], proved: Proved) -> dict[str, Any]:
     intent = intent_of(request.intent)
-    past = decrees_of(request.vault_id, proved.decrees_until) if intent.source else []
     wanted = [intent, *(intent_of(decree.intent) for decree in past)]
     chain = certificates(wanted, proved.sets) if intent.source else ()
     return {
@@ -90,8 +103,12 @@ def certificates(intents: Iterable[Intent], proved: Collection[str] = ()) -> tup
 
 def named_sets(intents: Iterable[Intent]) -> set[str]:
     """The certificate hashes of the sets that these intents name."""
-    references = (each for intent in intents for each in (intent.source, intent.target, *intent.retires))
-    return {each.certificate_hash.hex() for each in references if each}
+    named = set()
+    for intent in intents:
+        references = (intent.source, intent.target, *intent.retires)
+        named |= {each.certificate_hash.hex() for each in references if each}
+        named |= {intent.remaining_recovery.hex()} if intent.remaining_recovery else set()
+    return named
 
 
 def path_of(tips: Collection[str], proved: Collection[str] = ()) -> tuple[bytes, ...]:

@@ -16,6 +16,7 @@ from vaults.models import (
     ApiKey,
     EnrolmentCode,
     Group,
+    GroupStatus,
     Holder,
     KeyShareGroup,
     Member,
@@ -124,8 +125,31 @@ class RootKeyAdmin(ReadOnlyAdmin):
 @admin.register(Group)
 class GroupAdmin(ReadOnlyAdmin):
     organisation_path = "vault__organisation"
-    list_display = ("id", "vault", "type", "status", "threshold", "participants", "epoch", "retired_at")
-    readonly_fields = ("id", "created_at")
+    list_display = (
+        "id",
+        "vault",
+        "type",
+        "status",
+        "threshold",
+        "participants",
+        "epoch",
+        "retired_at",
+        "shares",
+    )
+    readonly_fields = ("id", "created_at", "shares")
+
+    @admin.display(description="Shares")
+    def shares(self, row: Group) -> str:
+        if row.status == GroupStatus.NEW:
+            return "None"
+        words = "In use"
+        if row.retired_at is not None and row.erasures.exists():
+            words = "Erase approved: see how many nodes have erased"
+        elif row.retired_at is not None and row.status == GroupStatus.VALID:
+            words = "Deleted, but its nodes keep usable shares until an Erase"
+        elif row.retired_at is not None:
+            words = "Retired: see whether its nodes still have shares"
+        return format_html('<a href="{}">{}</a>', reverse("admin:group", args=[row.vault_id, row.pk]), words)
 
 
 @admin.register(Holder)

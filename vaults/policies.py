@@ -9,13 +9,14 @@ from vaults.errors import invalid
 from vaults.models import Vault
 from wire.book import EMPTY
 from wire.fields import WireError
-from wire.intent import EXPORT, IMPORT, TYPES
+from wire.intent import ERASE, EXPORT, IMPORT, TYPES
 from wire.policy import VaultPolicy
 
 # Approvers decide; who decides should not be the one who asks (R14). Auditors only read.
 _FIRST_CREATORS = ("admin", "operator", "robot")
-# Nobody may ask for these until the vault's people have said so.
-_OFF = (IMPORT, EXPORT)
+# Nobody may ask for these until the vault's people have said so. Nodes before 0.3.0 cannot read a policy
+# that names Erase.
+_OFF = (IMPORT, EXPORT, ERASE)
 # What people may change; the rest of the document says whose it is and what came before it.
 RULES = (
     "creators",

@@ -75,7 +75,7 @@ CURVE_NAMES = ("secp256k1", "ed25519")
 SHARING_TYPES = ("KeyGen", "KeyGenFromKeyGroup", "Recovery", "Refresh", "Reshare", "Import")
 # Those that give a vault its key, and the protocols that do.
 FIRST_TYPES = {"KeyGen": "keygen/1", "Import": "import/1"}
-TYPES = (*SHARING_TYPES, "Sign", "Export", "RoleChange", "PolicyChange")
+TYPES = (*SHARING_TYPES, "Sign", "Export", "RoleChange", "PolicyChange", "Erase")
 
 
 class Fault(Exception):
@@ -347,7 +347,10 @@ INTENT_FIELDS = {
 
 def intent_shape(value: Any, what: str) -> None:
     kind = value.get("type") if isinstance(value, dict) else None
-    record(**INTENT_FIELDS, **MEMBERS.get(str(kind), {}))(value, what)
+    members = dict(MEMBERS.get(str(kind), {}))
+    if kind == "Erase" and "remaining_recovery" in value:
+        members["remaining_recovery"] = hexadecimal(32)
+    record(**INTENT_FIELDS, **members)(value, what)
 
 
 PASSKEY = record(
@@ -1166,6 +1169,8 @@ def protocols_of(intent: Mapping[str, Any]) -> tuple[str, ...]:
         return (f"sign-{scheme}/1", *(("sign-ecdsa/2",) if scheme == "ecdsa" else ()))
     if intent["type"] == "Export":
         return ("export/1",)
+    if intent["type"] == "Erase":
+        return ("key-proof/1",)
     return (FIRST_TYPES.get(intent["type"], "reshare/1" if intent["type"] in SHARING_TYPES else ""),)
 
 
@@ -1187,7 +1192,8 @@ def check_intent(document: Mapping[str, Any]) -> tuple[dict[str, Any], bytes]:
         "eligible": bool(intent["eligible"]) != fresh,
         "protocol": intent["protocol"] in protocols_of(intent),
         "replaces": not intent["replaces"] or kind in ("Recovery", "Reshare"),
-        "retires": not intent["retires"] or shares,
+        "retires": not intent["retires"] or shares or kind == "Erase",
+        "remaining_recovery": "remaining_recovery" not in intent or intent["target"]["role"] == "recovery",
         "new_policy_hash": bool(intent["new_policy_hash"]) == (kind == "PolicyChange"),
         "original_main": bool(intent["original_main"]) == (kind == "RoleChange"),
         "expires": 0 < intent["expires"] - intent["not_before"] <= MAX_LIFETIME_MS,
@@ -1298,7 +1304,7 @@ def votes_of(intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[
             needed, reader.approvals_to_pay(policy, reader.readings(intent, allows_old_decoding(intent)))
         )
     source = Vote("source", intent["eligible"], needed)
-    if intent["type"] in ("PolicyChange", "Sign", "Export"):
+    if intent["type"] in ("PolicyChange", "Sign", "Export", "Erase"):
         return [source]
     if intent["type"] == "RoleChange":
         return [source, Vote("target", holders, intent["target"]["threshold"])]
@@ -1473,6 +1479,8 @@ def check_request(
 
     named = [group for group in (intent["source"], intent["target"]) if group]
     main = [group["group_id"] for group in named if group["role"] == "main" or kind == "RoleChange"]
+    if kind == "Erase":
+        main = [intent["source"]["group_id"]]
     if main and anchor["main_group_id"] not in main:
         report.notes.append("the anchor names another Main group: it was exported before or after a change")
 
@@ -1483,6 +1491,8 @@ def check_request(
     check_sets_before(intent, target, source, by_hash)
     if kind == "Sign":
         check_signed(Checked(document, intent, policy, target, decisions, votes[0].needed), report)
+    if kind == "Erase":
+        check_erase(document, intent, by_hash, is_open, report)
     if kind not in SHARING_TYPES:
         require(own is None, "certificate", f"a {kind} makes no share set")
     elif own is None:
@@ -1493,6 +1503,62 @@ def check_request(
         approved = {node_id for node_id, decision in decisions.items() if decision == "approve"}
         check_result(own, intent, digest, source, approved)
         report.holds("share set", f"{own.hash.hex()}, made in attempt {own.attempt}")
+
+
+def check_erase(
+    document: Mapping[str, Any],
+    intent: Mapping[str, Any],
+    by_hash: Mapping[bytes, Certificate],
+    is_open: bool,
+    report: Report,
+) -> None:
+    """Check what an Erase retires, and the Main group's proof that it can use the key. Raises Fault."""
+    target = intent["target"]
+    require(target["group_id"] != intent["source"]["group_id"], "intent.target", "is the Main group itself")
+    last_set = {name: target[name] for name in ("group_id", "epoch", "certificate_hash")}
+    require(intent["retires"] == [last_set], "intent.retires", "must be the target's share set")
+    if "remaining_recovery" in intent:
+        other = by_hash.get(bytes.fromhex(intent["remaining_recovery"]))
+        distinct = intent["remaining_recovery"] != target["certificate_hash"]
+        remains = other is not None and other.role == "recovery" and distinct
+        require(remains, "intent.remaining_recovery", "is not a certified set of another Recovery group")
+    elif target["role"] == "recovery":
+        report.notes.append("this erases the LAST Recovery group of the vault")
+    if "proof" not in document:
+        require(is_open, "proof", "is missing: the Main group has not proved that it can use the key")
+        report.notes.append("OPEN: the Main group has not proved that it can use the key")
+        return
+    string(1000)(document["proof"], "proof")
+    try:
+        rest = base64.b64decode(document["proof"], validate=True)
+    except ValueError:
+        raise Fault("proof", "must be base64") from None
+    bound = tagged_hash("quorate/key-proof/v1", bytes.fromhex(document["digest"]))
+    for key in intent["expected"]:
+        root_key = bytes.fromhex(key["root_key"])
+        part, rest = rest[: len(root_key) + 32], rest[len(root_key) + 32 :]
+        require(is_key_proof(key["curve"], root_key, bound, part), "proof", f"is invalid on {key['curve']}")
+    require(not rest, "proof", "is too long")
+    report.holds("proof", f"the root keys on {' and '.join(intent['curves'])} have signed this Erase")
+
+
+def is_key_proof(name: str, root_key: bytes, bound: bytes, proof: bytes) -> bool:
+    """Return whether `proof`, a nonce point and a response, is a Schnorr proof for the root key."""
+    nonce, response = proof[: len(root_key)], proof[len(root_key) :]
+    fields = (bound, bytes(2), name.encode(), root_key, nonce)
+    wide = b"".join(tagged_hash("quorate/pop/v1", half, *fields) for half in (b"\0", b"\1"))
+    curve: Curve = SECP256K1 if name == "secp256k1" else ED25519
+    if name == "secp256k1":
+        # The second half is used only if the first is no scalar.
+        first, second, scalar = (int.from_bytes(each, "big") for each in (wide[:32], wide[32:], response))
+        challenge = first if 0 < first < curve.order else second
+    else:
+        challenge, scalar = int.from_bytes(wide, "little"), int.from_bytes(response, "little")
+    if len(response) != 32 or scalar >= curve.order:
+        return False
+    taken = curve.multiply(-challenge % curve.order, curve.decode(root_key, "root_key"))
+    point = curve.add(curve.multiply(scalar, curve.base), taken)
+    return not curve.is_neutral(point) and curve.encode(point) == nonce
 
 
 def newest_cards(*manifests: Mapping[str, Any] | None) -> dict[str, Mapping[str, Any]]:

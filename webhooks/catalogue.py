@@ -22,7 +22,7 @@ NATIVE = {
     "quorate.vault.unfrozen": "The MainGroup of a vault has lifted its freeze.",
     "quorate.group.created": "A key share holder group was created.",
     "quorate.group.updated": "A group got new shares, another role, or lost its place to another one.",
-    "quorate.group.deleted": "A group was deleted.",
+    "quorate.group.deleted": "A group was deleted. Its nodes keep usable shares until an Erase.",
     "quorate.group.holder_changed": "A holder's place in a group is to be given to another node.",
     "quorate.group.refresh_scheduled": "The schedule of a group's Refresh changed.",
     "quorate.share_set.activated": "A group's new shares are certified and in use.",

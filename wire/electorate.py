@@ -2,15 +2,15 @@
 
 KeyGen, Import: every target holder. KeyGenFromKeyGroup, Recovery, Reshare: enough source holders and every
 target holder. Refresh: every member. RoleChange: enough holders of the Main group and of the promoted group.
-PolicyChange: enough holders of the Main group. Sign, Export: enough holders of the group whose shares are
-used; for an Export, a PolicyChange that could lower it, and a Sign that pays much, the policy has numbers of
-their own.
+PolicyChange, Erase: enough holders of the Main group. Sign, Export: enough holders of the group whose shares
+are used; for an Export, a PolicyChange that could lower it, and a Sign that pays much, the policy has numbers
+of their own.
 """
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
-from wire.intent import EXPORT, POLICY_CHANGE, REFRESH, ROLE_CHANGE, SIGN, Intent
+from wire.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, ROLE_CHANGE, SIGN, Intent
 from wire.manifest import Manifest
 from wire.payloads import Reading
 from wire.policy import VaultPolicy
@@ -54,7 +54,7 @@ def votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> tuple[Vote
         intent.min_software,
     )
     source = Vote(SOURCE, intent.eligible, needed)
-    if intent.type in (POLICY_CHANGE, SIGN, EXPORT):
+    if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
         return (source,)
     if intent.type == ROLE_CHANGE:
         return (source, Vote(TARGET, manifest.node_ids, manifest.threshold))  # R16

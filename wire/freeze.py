@@ -1,4 +1,4 @@
-"""The word by which one holder stops a vault: from then on nobody signs, exports or adds a group.
+"""The word by which one holder stops a vault: from then on nobody signs, exports, or adds or erases a group.
 
 What heals a vault goes on: Refresh, Recovery, Reshare, changes of roles and of the policy. The next policy
 that the Main group approves lifts it, also one that changes nothing: it was asked for later.
@@ -15,13 +15,13 @@ from wire.ballot import verify_passkey
 from wire.canonical import canonical_bytes
 from wire.fields import WireError
 from wire.identity import HolderCard
-from wire.intent import EXPORT, KEY_GEN_FROM_KEY_GROUP, SIGN
+from wire.intent import ERASE, EXPORT, KEY_GEN_FROM_KEY_GROUP, SIGN
 from wire.passkey import PasskeyApproval
 from wire.record import Form, Id, Record, Time, one, text
 from wire.signatures import verify_signature
 
 # Request types that a freeze stops.
-STOPPED = (SIGN, EXPORT, KEY_GEN_FROM_KEY_GROUP)
+STOPPED = (SIGN, EXPORT, KEY_GEN_FROM_KEY_GROUP, ERASE)
 MAX_REASON = 500
 # How far its time may lie ahead of the reader's clock: until then no vote could lift it.
 MAX_AHEAD_MS = 5 * 60 * 1000

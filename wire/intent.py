@@ -4,7 +4,7 @@ Its digest is what people and nodes approve (R8).
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
 from hashlib import sha256
 from typing import Annotated, Self
@@ -24,6 +24,7 @@ from wire.record import (
     Record,
     Time,
     data,
+    hexadecimal,
     identifier,
     integer,
     one,
@@ -38,13 +39,14 @@ REFRESH, RESHARE = "Refresh", "Reshare"
 SIGN = "Sign"
 IMPORT, EXPORT = "Import", "Export"
 ROLE_CHANGE, POLICY_CHANGE = "RoleChange", "PolicyChange"
+ERASE = "Erase"
 # Those that make a share set.
 SHARING_TYPES = (KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY, REFRESH, RESHARE, IMPORT)
 # Those that give a vault its key.
 FIRST_TYPES = (KEY_GEN, IMPORT)
 # Those that run no protocol: they change what the nodes know about a vault (docs/protocol.md).
 DECREE_TYPES = (ROLE_CHANGE, POLICY_CHANGE)
-TYPES = (*SHARING_TYPES, SIGN, EXPORT, *DECREE_TYPES)
+TYPES = (*SHARING_TYPES, SIGN, EXPORT, *DECREE_TYPES, ERASE)
 CURVES = CURVE_NAMES
 REQUESTER_KINDS = ("member", "robot")
 # What becomes of the old Main group when another is promoted (R16).
@@ -141,6 +143,9 @@ class Intent(Record):
     operators could use the key afterwards (R29); overlap_accepted: the requester knows that source and target
     group are nearly the same people (R29); protocol: "" where no ceremony runs; times in Unix milliseconds;
     nonce: 32 bytes; policy_hash: 32 bytes (R12).
+
+    In an Erase, the source is the Main group and the target is the group whose shares are erased. If that is
+    a Recovery group, remaining_recovery is the certificate hash of another Recovery group, or empty for none.
     """
 
     NAME, VERSION = "intent", 1
@@ -171,6 +176,7 @@ class Intent(Record):
     sign: Annotated[Batch | None, one(Batch, sparse=True)] = None
     export: Annotated[Recipient | None, one(Recipient, sparse=True)] = None
     importer: Annotated[Importer | None, one(Importer, name="import", sparse=True)] = None
+    remaining_recovery: Annotated[bytes, replace(hexadecimal(32), sparse=True)] = b""
     domain: Annotated[str, text(choices=("vault",))] = "vault"
 
     @property
@@ -238,7 +244,12 @@ class Intent(Record):
         )
         need(bool(self.protocol) == self.runs_ceremony, "protocol", "is wrong")
         need(not self.replaces or self.type in (RECOVERY, RESHARE), "replaces", "must be empty")
-        need(not self.retires or self.makes_shares, "retires", "must be empty")
+        need(not self.retires or self.makes_shares or self.type == ERASE, "retires", "must be empty")
+        need(
+            not self.remaining_recovery or (self.type, self.target.role) == (ERASE, "recovery"),
+            "remaining_recovery",
+            "is unknown",
+        )
         need(
             bool(self.new_policy_hash) == (self.type == POLICY_CHANGE),
             "new_policy_hash",

@@ -18,6 +18,7 @@ from wire.effects.words import cautions, summary
 from wire.fields import WireError
 from wire.intent import (
     CONVERTED,
+    ERASE,
     EXPORT,
     FIRST_TYPES,
     IMPORT,
@@ -261,6 +262,16 @@ def _export(documents: Documents) -> str:
     )
 
 
+def _erase(documents: Documents) -> str:
+    former = "the former " * (documents.manifest.role == "main")
+    hours = documents.policy.erase_grace / 3_600_000
+    return (
+        f"Erase all shares of {former}{documents.target} of {documents.vault}. The Main group first proves"
+        f" that it can still use the key. The {documents.manifest.participants} nodes of the erased group"
+        f" then stop using their shares, and erase them {hours:.4g} hour{'s' * (hours != 1)} later."
+    )
+
+
 _SENTENCES: dict[str, Callable[[Documents], str]] = {
     KEY_GEN: _key_gen,
     KEY_GEN_FROM_KEY_GROUP: _key_gen_from_key_group,
@@ -272,6 +283,7 @@ _SENTENCES: dict[str, Callable[[Documents], str]] = {
     SIGN: _sign,
     IMPORT: _import,
     EXPORT: _export,
+    ERASE: _erase,
 }
 
 # what changes
@@ -307,6 +319,8 @@ def changes(documents: Documents) -> Iterable[Change]:
         yield Change("Who can use the key", documents.quorum, "also the recipient, alone", alarm=True)
     if intent.type == ROLE_CHANGE:
         yield Change("Role of the group", "Signing", "Main")
+    if _erases_last_recovery(intent):
+        yield Change("Recovery group", "can restore a lost Main group", "none is left", alarm=True)
     for retired in intent.retires:
         what = f"Shares of group {short(retired.group_id)}"
         yield Change(what, f"in use, up to epoch {retired.epoch}", "retired, erased after the time of grace")
@@ -327,6 +341,10 @@ def _quorum_before(documents: Documents) -> Quorum | None:
     if source is not None and documents.intent.type in (RESHARE, ROLE_CHANGE, KEY_GEN_FROM_KEY_GROUP):
         return Quorum(source.threshold, source.participants)
     return None
+
+
+def _erases_last_recovery(intent: Intent) -> bool:
+    return intent.type == ERASE and intent.target.role == "recovery" and not intent.remaining_recovery
 
 
 def _rules(documents: Documents) -> Iterable[Change]:
@@ -435,6 +453,8 @@ def _looser(name: str, before: Json, after: Json) -> bool:
 
 def _members(documents: Documents) -> tuple[MemberChange, ...]:
     intent, manifest = documents.intent, documents.manifest
+    if intent.type == ERASE:
+        return tuple(MemberChange(each.node_id, each.kind == "service", LEAVES) for each in manifest.holders)
     if intent.type in (POLICY_CHANGE, ROLE_CHANGE, REFRESH, SIGN, EXPORT):
         old = set(manifest.node_ids)
     elif documents.before is not None:
@@ -460,17 +480,33 @@ def _stays(documents: Documents) -> Iterable[str]:
         yield f"The {key.curve} root key {key.root_key.hex()} and every address below it"
     if intent.type in (IMPORT, EXPORT):
         return
-    if intent.type == KEY_GEN_FROM_KEY_GROUP:
+    if intent.type in (KEY_GEN_FROM_KEY_GROUP, ERASE):
         yield "The Main group, its shares and its threshold"
-    if not intent.makes_shares:
+    if not intent.makes_shares and not intent.retires:
         yield "Every share: none is made, moved or erased"
     if intent.type == REFRESH:
         yield "The holders and the threshold"
     yield "Nobody gets the whole private key"
 
 
+def _erase_cautions(documents: Documents) -> Iterable[str]:
+    if _erases_last_recovery(documents.intent):
+        yield (
+            "This is the LAST Recovery group. If the Main group loses too many holders afterwards, nobody can"
+            " recover it. Create another Recovery group first."
+        )
+    enough = documents.manifest.participants - documents.manifest.threshold + 1
+    yield (
+        f"An Erase cannot be undone. The shares are worthless once {enough} of the group's holders have"
+        " erased theirs, and have destroyed the backups that contain them (R28)."
+    )
+
+
 def _cautions(documents: Documents) -> Iterable[str]:
     intent, manifest = documents.intent, documents.manifest
+    if intent.type == ERASE:
+        yield from _erase_cautions(documents)
+        return
     if intent.type == EXPORT:
         yield "This cannot be taken back, and the key is marked as exported for ever."
         yield "Whoever has one private key below the root and the root extended public key has it all (R19)."

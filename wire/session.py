@@ -12,10 +12,10 @@ from mpc.import_rules import AnnouncedKey
 from mpc.message_hash import hash_message
 from mpc.session import Dealer, Participant, SessionContext, pair_setup_for
 from mpc.signing import EXPORT as EXPORT_PROTOCOL
-from mpc.signing import SCHEMES, Item, SigningContext
+from mpc.signing import KEY_PROOF, SCHEMES, Item, SigningContext
 from wire.batch import Batch
 from wire.fields import WireError
-from wire.intent import DECREE_TYPES, EXPORT, IMPORT, KEY_GEN, Intent
+from wire.intent import DECREE_TYPES, ERASE, EXPORT, IMPORT, KEY_GEN, Intent
 from wire.manifest import Manifest
 
 KEYGEN_PROTOCOL = "keygen/1"
@@ -23,7 +23,7 @@ RESHARE_PROTOCOL = "reshare/1"
 IMPORT_PROTOCOL = "import/1"
 # Those that make a share set (mpc.dealing).
 DEALING_PROTOCOLS = (KEYGEN_PROTOCOL, RESHARE_PROTOCOL, IMPORT_PROTOCOL)
-_PROTOCOLS = {KEY_GEN: KEYGEN_PROTOCOL, IMPORT: IMPORT_PROTOCOL, EXPORT: EXPORT_PROTOCOL}
+_PROTOCOLS = {KEY_GEN: KEYGEN_PROTOCOL, IMPORT: IMPORT_PROTOCOL, EXPORT: EXPORT_PROTOCOL, ERASE: KEY_PROOF}
 MAX_ATTEMPTS = 5  # R20
 # What each node would draw for more goes to waste too often.
 _MAX_EARLY_ITEMS, _MAX_EARLY_SIGNERS = 4, 3
@@ -67,8 +67,8 @@ def early_signers(intent: Intent) -> tuple[tuple[str, ...], ...]:
 def signing_context(
     intent: Intent, source_manifest: Manifest, attempt: int, signers: Collection[str]
 ) -> SigningContext:
-    """The context of attempt 0..5 of a Sign or an Export; signers: node ids of the source holders that take
-    part.
+    """The context of attempt 0..5 of a Sign, an Export or an Erase; signers: node ids of the source holders
+    that take part.
 
     Messages are hashed here, by whoever derives the context (R18). Raises WireError for a signer that is no
     source holder; InvalidParameters.
@@ -96,6 +96,8 @@ def signing_context(
 def _items(intent: Intent) -> tuple[Item, ...]:
     if intent.export is not None:
         return (Item(intent.export.key),)
+    if intent.type == ERASE:
+        return (Item(intent.digest()),)
     if intent.sign is None:
         raise WireError("intent.sign", "is missing")
     return items_of(intent.sign)

@@ -118,11 +118,19 @@ def check_source(source: GroupReference, manifest: Manifest, certificate: Certif
         raise Refusal("source_mismatch", "the roster that was shown is not the certified one")
 
 
-def check_newest(anchors: Anchors, vault_id: str, reference: GroupReference, epoch: int, side: str) -> None:
+def check_newest(
+    anchors: Anchors,
+    vault_id: str,
+    reference: GroupReference,
+    epoch: int,
+    side: str,
+    *,
+    retired_too: bool = False,
+) -> None:
     """Test 47: a set that a later one took the place of, or that was retired, neither deals nor decides.
 
-    epoch: of the set that the reference names, 0 for none; side: source or target. Raises Refusal:
-    SIDE_superseded, SIDE_retired.
+    epoch: of the set that the reference names, 0 for none; side: source or target; retired_too: accept a
+    retired set, as the target of an Erase. Raises Refusal: SIDE_superseded, SIDE_retired.
     """
     group_id, named = reference.group_id, NewestSet(epoch, reference.certificate_hash)
     newest = anchors.newest(group_id)
@@ -131,5 +139,5 @@ def check_newest(anchors: Anchors, vault_id: str, reference: GroupReference, epo
             f"{side}_superseded",
             f"this node knows a certified set of group {group_id} of epoch {newest.epoch}",
         )
-    if epoch and anchors.is_retired(vault_id, group_id, epoch):
+    if epoch and not retired_too and anchors.is_retired(vault_id, group_id, epoch):
         raise Refusal(f"{side}_retired", f"the set of group {group_id} was retired, to be erased (R28)")

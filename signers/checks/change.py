@@ -5,6 +5,7 @@ from signers.errors import Refusal
 from signers.store.anchors import holders_of
 from wire.anchor import Anchor
 from wire.intent import (
+    ERASE,
     EXPORT,
     KEY_GEN_FROM_KEY_GROUP,
     POLICY_CHANGE,
@@ -19,7 +20,7 @@ from wire.intent import (
 )
 from wire.manifest import Manifest
 
-_WHOLE_ROSTER_VOTES = (REFRESH, ROLE_CHANGE, POLICY_CHANGE, EXPORT)
+_WHOLE_ROSTER_VOTES = (REFRESH, ROLE_CHANGE, POLICY_CHANGE, EXPORT, ERASE)
 
 
 def check_first(intent: Intent, manifest: Manifest) -> None:
@@ -55,6 +56,8 @@ def check_change(
         _check_in_place(intent, source, held, anchor, manifest)
     elif intent.type == EXPORT:
         _check_export(intent, source, anchor)
+    elif intent.type == ERASE:
+        _check_erase(intent, source, held, anchor)
     elif intent.type == SIGN:
         _check_sign(intent, source)
     else:
@@ -138,6 +141,17 @@ def _check_export(intent: Intent, source: GroupReference, anchor: Anchor) -> Non
         raise Refusal("wrong_target_set", "an Export names the Main group and its set twice (R27)")
 
 
+def _check_erase(intent: Intent, source: GroupReference, held: Certificate | None, anchor: Anchor) -> None:
+    if source.group_id != anchor.main_group_id:
+        raise Refusal("source_not_main", "only the Main group approves an Erase (R16)")
+    if intent.target.group_id == anchor.main_group_id:
+        raise Refusal("erases_main", "the Main group cannot be erased: promote another group first")
+    if held is None:
+        raise Refusal("wrong_target_set", "an Erase names the share set that the group holds")
+    _check_certified_target(intent, held, "erased")
+    _check_retires(intent, (_set_of(intent.target.group_id, held),))
+
+
 def _check_sign(intent: Intent, source: GroupReference) -> None:
     if intent.target != source:
         raise Refusal("wrong_target_set", "a Sign names the group that signs and its set twice (R27)")
@@ -159,6 +173,10 @@ def _check_decree(intent: Intent, source: GroupReference, held: Certificate | No
         raise Refusal("wrong_role", "the group is the Main group already")
     if held is None:
         raise Refusal("wrong_target_set", "a group without shares cannot become Main")
+    _check_certified_target(intent, held, "promoted")
+
+
+def _check_certified_target(intent: Intent, held: Certificate, fate: str) -> None:
     context, target = held.statement.context, intent.target
     certified = (context.role, context.epoch, context.manifest_hash, context.threshold, context.receivers)
     if certified != (
@@ -168,7 +186,7 @@ def _check_decree(intent: Intent, source: GroupReference, held: Certificate | No
         target.threshold,
         target.participants,
     ):
-        raise Refusal("target_mismatch", "the promoted group is not the one that its certificate describes")
+        raise Refusal("target_mismatch", f"the {fate} group is not the one that its certificate describes")
 
 
 def _roles_now(source: GroupReference, anchor: Anchor) -> set[str]:

@@ -8,7 +8,7 @@ from mpc.certificate import Certificate
 from mpc.errors import InvalidParameters
 from mpc.session import SessionContext
 from mpc.signing import EARLY, SIGN_ECDSA, SIGN_ECDSA_1, SigningContext
-from signers.checks import chain, change, former_main, pending, requesters, roster, votes
+from signers.checks import chain, change, erase, former_main, pending, requesters, roster, votes
 from signers.checks import intent as intents
 from signers.checks.chain import Proofs
 from signers.checks.context import weakens_protection
@@ -16,8 +16,8 @@ from signers.checks.decrees import apply_decrees
 from signers.checks.frozen import check_not_frozen
 from signers.checks.introduced import need_no_pin
 from signers.checks.limits import NOT_NOW, Wanted, refusal
-from signers.checks.policy import ASK, AUTO, BY_PASSKEY, ON_NODE, Policy, Rule
-from signers.coordinator.answers import DecreeDocuments, Documents, Start
+from signers.checks.policy import ASK, AUTO, BY_PASSKEY, ON_NODE, ON_NODE_ONLY, Policy, Rule
+from signers.coordinator.answers import DecreeDocuments, Documents, ShownErasure, Start
 from signers.errors import Refusal, contained, utc
 from signers.store.anchors import NewestSet, holders_of
 from signers.store.kept import Kept
@@ -37,7 +37,7 @@ from wire.electorate import votes as votes_of
 from wire.fields import WireError
 from wire.identity import BOTH, PASSKEY, HolderCard
 from wire.intent import (
-    EXPORT,
+    ERASE,
     KEY_GEN_FROM_KEY_GROUP,
     POLICY_CHANGE,
     RECOVERY,
@@ -159,7 +159,7 @@ class Checks:
             voter=True,
             automatic=action == AUTO and not quarantined and method != BOTH,
             by_passkey=elsewhere and (alone or action == BY_PASSKEY),
-            by_code=elsewhere and intent.type != EXPORT,
+            by_code=elsewhere and intent.type not in ON_NODE_ONLY,
             pending=tuple(changes),
         )
 
@@ -186,10 +186,9 @@ class Checks:
         intent, anchors = checked.intent, self._store.anchors
         self.check_not_ended(checked.digest.hex())
         self._check_policy_is_current(intent, self.anchor(intent))
-        if anchors.is_out_of_use(intent.vault_id, intent.target.group_id):
-            raise Refusal(
-                "source_retired", f"group {intent.target.group_id} was retired during the signature"
-            )
+        group_id = (intent.source or intent.target).group_id
+        if anchors.is_out_of_use(intent.vault_id, group_id):
+            raise Refusal("source_retired", f"group {group_id} was retired during the signature")
         if not set(pending.changes_for(self._store, intent)) <= set(checked.pending):
             raise Refusal("pending_change", "this node has approved a governance change during the signature")
 
@@ -233,7 +232,7 @@ class Checks:
                 raise Refusal("revoked_node", "the recipient was replaced in this vault (R6)")
         found = _Electorate(manifest, source_manifest, vault_policy, certificate, peers.own)
         if self._own_id not in voters(votes_of(intent, manifest, vault_policy)):
-            self._check_told(intent, source_manifest)
+            self._check_told(intent, manifest, source_manifest)
             return found
         introduced = self._introduced(intent, manifest, source_manifest, policy)
         self._check_roster(intent, manifest, source_manifest, vault_policy, introduced)
@@ -268,6 +267,30 @@ class Checks:
                 "stale_attempt", f"this node already entered attempt {record.attempt} of this request{words}"
             )
         return checked
+
+    def erasure(self, shown: ShownErasure) -> CheckedRequest:
+        """Verify a completed Erase on a node of the erased group. Raises Refusal.
+
+        The node has no vote and its rules do not apply: the Main group's approvals and proof decide.
+        """
+        documents, peers = shown.documents, self._peers
+        intent = intents.parse_intent(documents.intent)
+        intents.check_software(intent)
+        intents.check_protocol(intent)
+        erase.check_proof(intent, shown.proof, self._store.now())
+        assert intent.source is not None  # noqa: S101 - an Erase without a source does not parse
+        manifest = peers.manifest(documents.manifest, intent, intent.target)
+        main = peers.manifest(documents.source_manifest, intent, intent.source)
+        policy = intents.check_policy(documents.policy, intent)
+        certificate = self._check_source(intent, intent.source, documents, manifest, main)
+        change.check_eligible(intent, main, policy.required_approvals)
+        check_not_frozen(self._store, intent)
+        presented, digest = votes.readable_decisions(documents.decisions), intent.digest()
+        approved = votes.approvals(presented, intent, digest, holder_cards(manifest, main))
+        taken_back = {each.node_id for each in self._known(digest) if each.decision != APPROVE}
+        revoked = self._store.anchors.revoked(intent.vault_id)
+        votes.check_votes(intent, manifest, policy, approved - taken_back - revoked)
+        return CheckedRequest(intent, manifest, main, policy, None, certificate, voter=False)
 
     def _check_still_automatic(self, checked: CheckedRequest, policy: Policy) -> None:
         """Refuse an approval that was given in a way that the rule which fits now does not accept (R35).
@@ -429,8 +452,11 @@ class Checks:
         if self._own_id in source_manifest.node_ids:
             former_main.check_kept(anchors, self._peers, proofs, anchor, source, documents.decrees)
         held_epoch = held.statement.context.epoch if held else 0
-        chain.check_newest(anchors, vault_id, target, held_epoch, "target")
+        chain.check_newest(anchors, vault_id, target, held_epoch, "target", retired_too=intent.type == ERASE)
         change.check_change(intent, source, held, anchor, manifest)
+        if intent.type == ERASE:
+            erase.check_not_promoted(self._store, intent, anchor)
+            erase.check_remaining_recovery(self._store, intent, proofs)
         for each in intent.retires:
             self._check_retired(each, proofs)
         return certificate
@@ -461,7 +487,7 @@ class Checks:
 
     # roster
 
-    def _check_told(self, intent: Intent, source: Manifest | None) -> None:
+    def _check_told(self, intent: Intent, manifest: Manifest, source: Manifest | None) -> None:
         """R17: Main holders are told what a Recovery group does, members whom a change of members leaves out.
 
         Nobody else is shown what it has no vote in.
@@ -471,6 +497,8 @@ class Checks:
             told = self._main_members(intent)
         elif intent.type == RESHARE and source is not None:
             told = source.node_ids
+        elif intent.type == ERASE:
+            told = manifest.node_ids
         if self._own_id not in told:
             raise Refusal(
                 "not_a_member",

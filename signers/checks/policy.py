@@ -8,7 +8,7 @@ The file (signers/checks/policy.example.toml shows all of it):
   payments, and automatic ones sign also what cannot be decoded, as they did when they were written.
 - `demo`: true lifts R11 for a first run on one machine; refused unless the coordinator's address is loopback.
 - `passkey_alone`: request types for which a passkey on the coordinator's page is enough by itself (R10);
-  default none, and never Export.
+  default none, and never Export or Erase.
 - `introductions`: vaults, by id or ["*"], in which others may introduce a node that the operator has not
   pinned (R5, signers.checks.introduced); default none.
 - `[[rule]]`, the first one that fits a request decides:
@@ -43,7 +43,7 @@ from signers.errors import NodeError, Refusal
 from wire.amounts import Amounts
 from wire.effects.effect import Unknown
 from wire.fields import Fields, WireError
-from wire.intent import EXPORT, MAX_LIFETIME_MS, REFRESH, SIGN, TYPES, Intent
+from wire.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, SIGN, TYPES, Intent
 from wire.record import integer, text
 
 ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
@@ -52,7 +52,9 @@ POLICY_FILE = "policy.toml"
 # threshold and change no rule.
 MAY_BE_AUTO = (REFRESH, SIGN)
 # R10, R11: the page could show a Refresh and have an Export signed, after which nothing is left to guard.
-_BY_PASSKEY = tuple(type for type in TYPES if type != EXPORT)
+# An Erase cannot be undone either.
+ON_NODE_ONLY = (EXPORT, ERASE)
+_BY_PASSKEY = tuple(type for type in TYPES if type not in ON_NODE_ONLY)
 MAX_DELAY_S = MAX_LIFETIME_MS // 1000
 
 
@@ -224,10 +226,12 @@ class Policy(Table):
                 "no_rule",
                 f"no rule in policy.toml allows {intent.type} in vault {intent.vault_id}: default deny",
             )
-        if intent.target.threshold < rule.minimum_threshold:
+        # The floor must not protect a weak group from an Erase.
+        threshold = (intent.source if intent.source and intent.type == ERASE else intent.target).threshold
+        if threshold < rule.minimum_threshold:
             raise Refusal(
                 "threshold_below_floor",
-                f"{intent.target.threshold} holders would do, the rule here wants {rule.minimum_threshold}",
+                f"{threshold} holders would do, the rule here wants {rule.minimum_threshold}",
             )
         return rule
 

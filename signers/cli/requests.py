@@ -91,7 +91,7 @@ def reject(context: Context, request: str, reason: str) -> None:
 @click.option("--yes", is_flag=True, help="Do not ask again.")
 @pass_context
 def freeze(context: Context, vault: str, reason: str, yes: bool) -> None:
-    """Stop VAULT (its id): no node that hears of it signs, exports or adds a group.
+    """Stop VAULT (its id): no node that hears of it signs, exports, or adds or erases a group.
 
     What heals the vault goes on. The next PolicyChange that the Main group approves lifts it.
     """

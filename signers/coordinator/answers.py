@@ -122,7 +122,7 @@ class _Texts(Said):
 class DecreeDocuments(_Texts):
     """A request of the vault that changed what nodes must know of it.
 
-    certificate: the encoded final one of a Recovery into another group, else empty.
+    certificate: the encoded final one of a Recovery into another group, the proof of an Erase, else empty.
     """
 
     certificate: _Certificate = b""
@@ -248,6 +248,18 @@ class ShownFreeze(Said):
 
 
 @dataclass(frozen=True)
+class ShownErasure(Said):
+    """A completed Erase with its approvals, and the Main group's proof that it can use the key."""
+
+    documents: Documents
+    proof: Annotated[bytes, Form(lambda fields, name: _base64(fields.take(name)), _written)]
+
+    def as_history(self) -> DecreeDocuments:
+        """Return the Erase in the form in which a node keeps past requests."""
+        return replace(self.documents.as_decree(), certificate=self.proof)
+
+
+@dataclass(frozen=True)
 class Answer(Said):
     """The answer to one sync call."""
 
@@ -268,6 +280,9 @@ class Answer(Said):
     freezes: Annotated[tuple[ShownFreeze, ...], replace(several(ShownFreeze, _MAX_ITEMS), sparse=True)] = ()
     # Ids of vaults with governance changes or policy statements that this node has not fetched.
     policy_news: Annotated[tuple[str, ...], replace(texts(max_length=_MAX_ITEMS), sparse=True)] = ()
+    erasures: Annotated[
+        tuple[ShownErasure, ...], replace(several(ShownErasure, _MAX_ITEMS), sparse=True)
+    ] = ()
     errors: Annotated[tuple[ItemError, ...], several(ItemError, _MAX_ITEMS)] = ()
     # The next checkpoint of the coordinator's audit log.
     audit: ShownCheckpoint | None = None

@@ -9,6 +9,7 @@ from signers.store.database import Database
 from signers.store.rows import put, select
 from wire.approval import APPROVE, DECISIONS, REJECT, WITHDRAW, Approval
 from wire.canonical import canonical_bytes, parse_json
+from wire.intent import Intent
 from wire.policy import VaultPolicy, policy_hash
 
 # Verdicts of this node: ask its operator, approve by rule, not take part, or only be told (R17).
@@ -220,6 +221,16 @@ class Requests:
             (digest, node_id, PEER),
         )
         return _approval(rows[0][0]) if rows else None
+
+    def approved_intents(self, vault_id: str, type: str, node_id: str) -> list[Intent]:
+        """Return the vault's intents of one type that this node has approved and not withdrawn."""
+        # LIKE only saves parsing the others: a description may contain the same word.
+        rows = self._database.rows(
+            """SELECT intent FROM requests JOIN decisions USING (digest)
+            WHERE vault_id = ? AND intent LIKE ? AND node_id = ? AND decision = ?""",
+            (vault_id, f"%{type}%", node_id, APPROVE),
+        )
+        return [intent for (text,) in rows if (intent := Intent.parse(text.encode())).type == type]
 
     def decided_by(self, digest: str, node_id: str) -> str:
         """The origin of this node's own decision, "" while there is none."""

@@ -120,10 +120,10 @@ class Shares:
         return self._where("state = ? AND group_id = ?", FINAL, group_id)
 
     def epochs(self, limit: int) -> dict[str, int]:
-        """Group -> epoch of its newest certified set whose share is still here; of so many groups at most."""
+        """Group -> epoch of its newest certified set that is not about to be erased; at most `limit`."""
         rows = self._database.rows(
-            "SELECT group_id, MAX(epoch) FROM share_sets WHERE state = ? GROUP BY group_id"
-            " ORDER BY group_id LIMIT ?",
+            "SELECT group_id, MAX(epoch) FROM share_sets WHERE state = ? AND erase_at = 0"
+            " GROUP BY group_id ORDER BY group_id LIMIT ?",
             (FINAL, limit),
         )
         return {str(group_id): int(epoch) for group_id, epoch in rows}

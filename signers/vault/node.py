@@ -24,6 +24,7 @@ from signers.store.sessions import RUNNING
 from signers.store.store import Store
 from signers.vault import joining, notices
 from signers.vault.decisions import Decisions
+from signers.vault.erasing import Erasing
 from signers.vault.following import Following
 from signers.vault.handing_back import HandingBack
 from signers.vault.introducing import Introducing
@@ -84,6 +85,7 @@ class Node:
         self.following = Following(store, self.checks, self.decisions, self.identity.node_id)
         self.telling = Telling(store, self.identity, data_key, self.decisions)
         self.policy_sync = PolicySync(store, self.identity, data_key, self.checks)
+        self.erasing = Erasing(store, self.checks, self.runner, self.signing)
         self.handing_back = HandingBack(store)
         self.policy_path = state_dir / POLICY_FILE
         self._policy: Policy | None = None
@@ -366,8 +368,10 @@ class Node:
     # what comes in
 
     def _process(self, answer: Answer, policy: Policy) -> bool:
-        # First: what a certificate retires is named by its request, which `closed` may forget (R26).
-        moved = self.runner.known_certificates(answer.certificates)
+        # An Erase is verified against the policy and Main group of its time, so it comes before later news.
+        moved = self.erasing.take(answer.erasures)
+        # Before `closed`, which may forget the request that names what a certificate retires (R26).
+        moved = self.runner.known_certificates(answer.certificates) or moved
         # Before `closed` too: a rejection that ended the request binds this node for ever (R13).
         moved = self.following.take(answer.passkeys) or moved
         moved = self.following.follow(policy) or moved

@@ -1,12 +1,15 @@
 """Events that a holder has to hear of although no approval is asked for: they are logged and queued here."""
 
 from signers.checks.judge import DELAYED
+from signers.errors import utc
 from signers.store.notices import Notice
 from signers.store.pending_changes import PendingChange
 from signers.store.requests import NOTICE, RequestRecord
 from signers.store.store import Store
 from signers.vault import standing
 from signers.vault.letter import MAX_NOTIFICATION_BYTES, shortened
+from wire.intent import Intent
+from wire.policy import VaultPolicy
 
 
 def takeover(store: Store, record: RequestRecord) -> None:
@@ -35,6 +38,18 @@ def change_not_verified(store: Store, change: PendingChange, reason: str) -> Non
     )
     if store.notices.add(Notice(f"unverified {change.digest}", text, store.now())):
         store.log("change_not_verified", text)
+
+
+def group_erased(store: Store, intent: Intent, policy: VaultPolicy) -> None:
+    """Tell the holder that this node has verified an Erase of one of its groups (R16)."""
+    text = (
+        f"The Main group of vault {intent.vault_id} approved Erase {intent.request_id}. Your node no longer"
+        f" uses its shares of group {intent.target.group_id}, and erases them at"
+        f" {utc(store.now() + policy.erase_grace)}. Confirm this with a holder of the Main group, then"
+        " destroy the backups that contain these shares."
+    )
+    store.notices.add(Notice(f"erase {intent.digest().hex()}", text, store.now()))
+    store.log("group_retired", text)
 
 
 def check_expired_changes(store: Store) -> None:

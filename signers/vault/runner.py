@@ -44,6 +44,8 @@ from wire.abort import Abort
 from wire.canonical import CanonicalError
 from wire.envelope import Envelope
 from wire.fields import WireError
+from wire.intent import Intent
+from wire.policy import VaultPolicy
 
 DEADLINE_MS = 10 * 60 * 1000  # R15
 _MAX_TEXT = 500
@@ -383,6 +385,10 @@ class Runner:
             raise _too_late()
 
     # share sets
+
+    def retire_group(self, intent: Intent, policy: VaultPolicy) -> list[str]:
+        """Carry out a verified Erase; see Settlement.retire_group."""
+        return self._settlement.retire_group(intent, policy)
 
     def erase_due(self, forget: Callable[[str], None]) -> bool:
         """Wipe the shares whose grace is over (R26); see Settlement.erase_due."""

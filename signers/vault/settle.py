@@ -161,6 +161,24 @@ class Settlement:
 
     # erasure
 
+    def retire_group(self, intent: Intent, policy: VaultPolicy) -> list[str]:
+        """Stop using the group that a verified Erase names, and schedule its shares for erasure.
+
+        Part of the caller's transaction. Return the session ids of the share sets that this call retired.
+        """
+        group_id, erase_at = intent.target.group_id, self._store.now() + policy.erase_grace
+        self._store.anchors.retire_group(intent.vault_id, group_id)
+        for session in self._store.sessions.listed():
+            if self._ceremonies.of(session).intent.target.group_id == group_id:
+                self._store.sessions.close(session.session_id, "group_erased", "the group is being erased")
+        held = [
+            each
+            for each in self._store.shares.of_group(group_id)
+            if each.vault_id == intent.vault_id and not each.erase_at
+        ]
+        self._store.shares.retire(held, erase_at)
+        return [each.session_id for each in held]
+
     def erase_due(self, forget: Callable[[str], None]) -> bool:
         """Wipe the shares whose grace is over, and say so (R26, R28). True when something was erased.
 

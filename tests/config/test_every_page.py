@@ -71,6 +71,7 @@ PAGES: dict[str, tuple[int, ...]] = {
     "GET admin/request/<id:request_id>/signed-<int:number>.<str:form>": (302, 404, 404, 404, 404),
     "GET admin/vault/": PEOPLE,
     "GET admin/vault/<id:vault_id>/": HERE,
+    "GET admin/vault/<id:vault_id>/group/<id:group_id>/": HERE,
     # It has no key yet.
     "GET admin/vault/<id:vault_id>/addresses.json": (302, 404, 404, 404, 404),
     "GET admin/nodes/": PEOPLE,
@@ -117,8 +118,9 @@ PAGES: dict[str, tuple[int, ...]] = {
 ORGANISATION = {
     "audit": "auditrow",
     "dashboard": "letter",
-    "tss": "approval ceremony evidence freeze introduction message participant policystatement provedset refusal"
-    " reportedset requestevent setstatement sharebackup shareset signingresult tssrequest voter",
+    "tss": "approval ceremony erasure evidence freeze introduction message participant policystatement"
+    " provedset refusal reportedset requestevent setstatement sharebackup shareset signingresult"
+    " tssrequest voter",
     "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation project rootkey"
     " vault",
     "rpc": "asked rpckey",
@@ -195,6 +197,7 @@ def test_pages(tenant: Tenant, people: dict[str, Client]) -> None:
     values = {
         "id:request_id": ids["tss_request_id"],
         "id:vault_id": ids["vault_id"],
+        "id:group_id": ids["key_share_holder_group_id"],
         "int:passkey_id": str(passkey.pk),
         "uuid:room_id": "00000000-0000-4000-8000-000000000001",
         "uuid:vault_id": ids["vault_id"],

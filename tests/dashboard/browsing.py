@@ -134,6 +134,7 @@ def _requests(site: Site) -> dict[str, TssRequest]:
     policy(site, book=BOOK.to_json())
     made["Sign"] = site.request(**payment, description="Rent, live evil p\u0430yment")
     made["RoleChange"] = site.request(signing_group, type="RoleChange", original_main="retired")
+    made["Erase"] = rejected(type="Erase", target_group_id=str(recovery_group.id))
     holders = [HolderChoice(each.node_id) for each in (erin, frida)]
     made["Reshare"] = site.request(recovery_group, type="Reshare", threshold=2, holders=holders)
     made["KeyGenFromKeyGroup"] = site.request(
@@ -158,6 +159,8 @@ def _pages(vault: Vault) -> dict[str, str]:
     account = {
         f"account-{name or 'home'}": f"/account/{name}" for name in ("", "passkeys", "totp", "password")
     }
+    recovery = vault.groups.get(type="RecoveryGroup")
+    plain["group"] = reverse("admin:group", args=[vault.pk, recovery.pk])
     return {**plain, **account, "vault": reverse("admin:vault", args=[vault.pk]), "api": "/docs/api"}
 
 

@@ -16,7 +16,7 @@ from accounts.models import RecoveryCode
 from audit.models import AuditRow
 from rpc.models import RpcKey
 from tests.desk.conftest import at_work
-from tests.tss.asking import ids, member, own
+from tests.tss.asking import ids, member, own, policy
 from tests.tss.nodes import SYSTEM, Site, fresh
 from tss.documents import intent_of
 from tss.models import TssRequest
@@ -249,3 +249,14 @@ def test_a_request_that_failed_is_tried_again_or_asked_for_anew(
     assert reverse("desk:again", args=[request.id]) in text(at_work("olga").get(page))
     member(keyed, "zoe", "auditor")
     assert post(at_work("zoe"), "again", request.id).status_code == 403
+
+
+def test_an_erase_is_requested_from_the_page_of_a_group(
+    keyed: Site, recovery_group: Group, olga: Browser
+) -> None:
+    ids = keyed.vault.id, recovery_group.id
+    assert "nobody may ask" in text(post(olga, "erase", *ids, description=""), 400)
+    policy(keyed, creators={"Erase": ["operator"]})
+    assert "LAST Recovery group" in text(post(olga, "erase", *ids, description=""))
+    request = asked(olga, "erase", *ids, description="")
+    assert (request.type, request.target_group) == ("Erase", recovery_group)

@@ -296,3 +296,16 @@ def test_n07_r30_a_node_from_an_old_backup_is_quarantined_until_it_has_a_new_sha
     )[0][0]
     assert stack.node_ids["bob"] not in dealers
     stack.wait_for(lambda: vault_id not in bob.call("quarantine", "list"), "the quarantine to end")
+
+
+@pytest.mark.story
+def test_r16_the_nodes_of_an_erased_group_erase_their_shares(stack: Stack) -> None:
+    vault_id, main = stack.main_key("Erased", MAIN)
+    signing = share_with(stack, vault_id, main, ["carol", "dave"], "SigningGroup")
+    creators = stack.api.get(f"/vaults/{vault_id}/policy")["policy"]["creators"]
+    policy = {"creators": creators | {"Erase": creators["Sign"]}, "erase_grace": 0}
+    succeeded(stack, vault_id, stack.native(vault_id, "PolicyChange", main, policy=policy))
+    request = stack.api.vault(vault_id).erase(signing).wait(120)
+    stack.wait_for(lambda: "2 of 2 nodes have erased" in request.explain().summary, "both nodes to erase")
+    assert [stack.stored_epoch(name, signing) for name in ("carol", "dave")] == [0, 0]
+    assert stack.stored_epoch("carol", main) == 1

@@ -64,5 +64,5 @@ def test_20_the_challenge_covers_the_key_itself(curve: Curve) -> None:
 def test_20_a_proof_whose_nonce_is_0_is_refused(curve: Curve) -> None:
     """Whoever knows the key can make one, and it would show it to everybody."""
     public, commitment = curve.base_multiply(curve.encode_int(7)), bytes(curve.point_size)
-    response = curve.scalar_multiply(pop._challenge(curve, SSID, 2, public, commitment), curve.encode_int(7))
+    response = curve.scalar_multiply(pop.challenge(curve, SSID, 2, public, commitment), curve.encode_int(7))
     assert not is_valid(curve, SSID, 2, public, commitment + response)

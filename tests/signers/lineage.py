@@ -37,6 +37,7 @@ from wire.batch import Batch, BatchItem
 from wire.identity import HolderCard
 from wire.intent import (
     CURVES,
+    ERASE,
     EXPORT,
     IMPORT,
     KEY_GEN,
@@ -266,6 +267,10 @@ class Lineage:
         batch = Batch("ecdsa", "sha256", (BatchItem(b"pay 1"),))
         proposal = self._propose(SIGN, self.sets[group].manifest, group, sign=batch)
         return proposal.but(protocol=protocols_of(SIGN, batch)[0])
+
+    def erase(self, group: str, source: str = MAIN) -> Proposal:
+        held = self.sets[group]
+        return self._propose(ERASE, held.manifest, source, retires=(held.retired(),))
 
     def export(self, to: str, group: str = MAIN) -> Proposal:
         """The recipient's operator has made a key for it, which the node keeps."""

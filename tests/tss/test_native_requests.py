@@ -135,7 +135,7 @@ def test_every_type_is_asked_for(world: World) -> None:
     ("body", "error"),
     [
         ({}, (400, 2003, "type")),
-        ({"type": "Erase"}, (400, 2006, "type")),
+        ({"type": "Destroy"}, (400, 2006, "type")),
         # R11: by the policy of a new vault.
         ({"type": "Export"}, (403, 2025, "type")),
         ({"type": "Refresh"}, (400, 2003, "target_group_id")),
@@ -293,7 +293,7 @@ def test_filters_by_group_and_vault(world: World) -> None:
     assert get("/requests", f"vault_id={unknown}").error == (404, 2028, "")
     for path, query, field in (
         ("/requests", "vault_id=x", "vault_id"),
-        ("/requests", "type=Erase", "type"),
+        ("/requests", "type=Destroy", "type"),
         ("/requests", "state=Done", "state"),
         (world.requests, "group=x", "group"),
     ):

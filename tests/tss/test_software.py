@@ -202,5 +202,5 @@ def test_what_0_1_0_does_not_know_has_its_version() -> None:
     for name, words in KNOWN.items():
         known = set(words.split())
         new |= {f"{name}.{each}" for each in members(documents[name], known) - known}
-    assert new == {"policy.book", "policy.spending"}
+    assert new == {"policy.book", "policy.spending", "policy.Erase"}
     assert new <= set(software.SINCE)

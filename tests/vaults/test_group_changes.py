@@ -59,6 +59,13 @@ def forbid_sharing(tenant: Tenant, vault_id: str) -> None:
 # Deletion
 
 
+def test_r16_deleting_a_group_with_shares_says_that_they_stay(tenant: Tenant, vault_id: str) -> None:
+    group_id = tenant.group(vault_id)
+    Group.objects.filter(pk=group_id).update(type="SigningGroup", status="Valid")
+    reply = tenant.client.post(f"{groups(vault_id)}/{group_id}/delete")
+    assert "keep usable shares" in reply.json["warning"]
+
+
 def test_a_deleted_group_is_gone_from_every_list(tenant: Tenant, vault_id: str) -> None:
     kept, deleted = tenant.group(vault_id), tenant.group(vault_id)
     assert listed(tenant, vault_id) == ([deleted, kept], 2, 6)

@@ -27,7 +27,7 @@ pytestmark = pytest.mark.slow
 
 DAY_MS = 24 * 3600 * 1000
 # A new vault lets nobody ask for the others: whole private keys go in and out there.
-ON = [type for type in TYPES if type not in ("Import", "Export")]
+ON = [type for type in TYPES if type not in ("Import", "Export", "Erase")]
 
 
 @pytest.fixture

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Any
 
+from mpc import schemes
 from mpc.certificate import Certificate
 from mpc.curves import curve_named
 from mpc.session import Sign
@@ -28,7 +29,7 @@ from wire.electorate import voters, votes
 from wire.intent import KEY_GEN, TYPES, ExpectedKey, GroupReference, Intent, Replacement, RetiredSets
 from wire.manifest import Manifest
 from wire.policy import VaultPolicy
-from wire.session import dealing_source, session_context
+from wire.session import dealing_source, session_context, signing_context
 
 NAMES = {
     card(name).node_id: name
@@ -132,6 +133,22 @@ class Vault:
         wanted = self._intent(type, target.reference(), source, **changes)
         approving = [NAMES[each] for each in source.roster.node_ids[: source.roster.threshold]]
         self._keep(name, wanted, target.roster, source, target, None, approving)
+
+    def erase(self, target: Held, main: Held) -> None:
+        """An Erase, with the proof that the first t holders of the Main group make."""
+        self.decree("Erase", "Erase", target, main, retires=target.retired())
+        wanted = Intent.parse(self.documents["Erase"]["canonical"].encode())
+        context = signing_context(wanted, main.roster, 1, main.roster.node_ids[: main.roster.threshold])
+        shares = main.ceremony.shares
+        started = {i: schemes.start(context, i, shares[i], main.ceremony.signer(i)) for i in context.indices}
+        nonces = {index: step.outgoing[0].body for index, (_, step) in started.items()}
+        parts = {
+            index: machine.receive({i: nonces[i] for i in context.others(index)}).outgoing[0].body
+            for index, (machine, _) in started.items()
+        }
+        made = schemes.combine(context, main.certificate.statement, {0: nonces, 1: parts})
+        proof = b"".join(each.signature for each in made)
+        self.documents["Erase"]["proof"] = base64.b64encode(proof).decode()
 
     def anchor(self) -> Anchor:
         first = next(iter(self.documents.values()))
@@ -255,6 +272,7 @@ def vault() -> Vault:
     made.decree("PolicyChange", "PolicyChange", main, main, new_policy_hash=SECOND_POLICY.hash())
     made.decree("Sign", "Sign", signing, signing)
     made.decree("Export", "Export", main, main)
+    made.erase(signing, main)
     made.decree("RoleChange", "RoleChange", signing, main, original_main="retired")
     return made
 

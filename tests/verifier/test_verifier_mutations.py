@@ -101,6 +101,15 @@ def test_r8_a_text_that_is_not_canonical_is_found(field: str) -> None:
     assert (fault.what, fault.message[:19]) == (field, "is not in canonical")
 
 
+def test_r16_an_erase_needs_its_whole_proof() -> None:
+    document = real("Erase")
+    proof = base64.b64decode(document.pop("proof"))
+    assert fault_of(document).what == "proof"
+    flipped = (proof[:at] + bytes([proof[at] ^ 1]) + proof[at + 1 :] for at in (5, 40, 70, 100))
+    for forged in (b"", proof[:65], proof + b"\0", *flipped):
+        assert fault_of(document | {"proof": base64.b64encode(forged).decode()}).what == "proof"
+
+
 def test_a_missing_part_is_named() -> None:
     for name in real("Recovery"):
         document = real("Recovery")

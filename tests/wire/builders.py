@@ -20,6 +20,7 @@ from wire.checkpoint import SEEN, Checkpoint, Witness
 from wire.identity import HolderCard
 from wire.intent import (
     CURVES,
+    ERASE,
     EXPORT,
     FIRST_TYPES,
     IMPORT,
@@ -168,6 +169,7 @@ def rosters(type: str) -> tuple[Manifest, Manifest | None]:
         SIGN: (signing_group(), signing_group()),
         IMPORT: (main_group(), None),
         EXPORT: (main_group(), main_group()),
+        ERASE: (signing_group(), main_group()),
     }[type]
 
 
@@ -190,7 +192,7 @@ def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
     """A well-formed intent of the type; changes: fields that differ."""
     target, source = rosters(type)
     # What the target group holds before the request: a new one holds nothing.
-    before = set_hash(signing_group() if type in (ROLE_CHANGE, SIGN) else main_group())
+    before = set_hash(signing_group() if type in (ROLE_CHANGE, SIGN, ERASE) else main_group())
     batch = BATCH if type == SIGN else None
     in_place = type not in (*FIRST_TYPES, KEY_GEN_FROM_KEY_GROUP)
     replaced = type in (RECOVERY, RESHARE)
@@ -206,7 +208,9 @@ def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
         "replaces": (Replacement(*node_ids("carol", "ivan" if type == RECOVERY else "judy")),)
         if replaced
         else (),
-        "retires": (RetiredSets(target.group_id, 1, before),) if type in (RECOVERY, REFRESH, RESHARE) else (),
+        "retires": (RetiredSets(target.group_id, 1, before),)
+        if type in (RECOVERY, REFRESH, RESHARE, ERASE)
+        else (),
         "new_policy_hash": policy(predecessor=policy().hash()).hash() if type == POLICY_CHANGE else b"",
         "original_main": RETIRED if type == ROLE_CHANGE else "",
         "operators_needed": 2,

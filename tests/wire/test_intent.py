@@ -143,7 +143,8 @@ def _misplaced() -> Iterator[tuple[str, str, Any]]:
         yield type, "protocol", "reshare/1" if type in DECREE_TYPES else ""
         if type not in ("Recovery", "Reshare"):
             yield type, "replaces", [{"old": "x", "new": "y"}]
-        if type not in SHARING_TYPES:
+        yield type, "remaining_recovery", HASH
+        if type not in (*SHARING_TYPES, "Erase"):
             retired = {"group_id": main_group().group_id, "epoch": 1, "certificate_hash": HASH}
             yield type, "retires", [retired]
         yield type, "new_policy_hash", "" if type == "PolicyChange" else HASH

@@ -9,6 +9,8 @@ from collections.abc import Iterable, Mapping
 from hashlib import sha256, shake_256
 from pathlib import Path
 
+from mpc import pop
+from mpc.curves import curve_named
 from mpc.dealing import Dealing
 from mpc.encoding import encode_fields, tagged_hash
 from mpc.protocol import Outgoing
@@ -36,8 +38,9 @@ from tests.wire.test_passkeys import authenticator, vote, with_passkeys
 from wire.canonical import Json, canonical_bytes
 from wire.checkpoint import link_hash
 from wire.envelope import ROUND_MESSAGE, Envelope
+from wire.erase import is_proved
 from wire.identity import fingerprint_words
-from wire.intent import TYPES
+from wire.intent import ERASE, TYPES
 from wire.session import session_context, signing_context
 
 FILE = Path(__file__).resolve().parents[2] / "docs" / "vectors.json"
@@ -51,6 +54,7 @@ ABOUT = [
     "hashes, identity, documents, signed, sessions, children: objects with their hashes, signatures and ids.",
     "keygen, signing.sets: whole KeyGens, with all bodies by round and participant, and everybody's shares.",
     "signing.runs: holders 1 and 2 of these sets sign with each protocol.",
+    "erase: an intent of that type, and its proof.",
     "drawn: each participant's random values in order. KeyGen: dealing seed, receiving seed, nonce.",
     "FROST: 32 bytes for each item.",
     "ECDSA: for each item 64 bytes for r and 64 for phi; salt, nonce, 64 bytes for the scalar of E; x, its",
@@ -71,6 +75,7 @@ def make() -> dict[str, Json]:
         "keygen": _keygen(Ceremony(make_context(2, 3))),
         "signing": _signing(),
         "children": _children(),
+        "erase": _erase(),
     }
 
 
@@ -121,8 +126,23 @@ def _documents() -> Json:
         "intents": {
             type: {"text": intent(type).encode().decode(), "digest": intent(type).digest().hex()}
             for type in TYPES
+            if type != ERASE
         },
     }
+
+
+def _erase() -> Json:
+    """An Erase, and a proof for its root keys, whose private keys are 1; the nonce is 2."""
+    asked = intent(ERASE)
+    bound = tagged_hash("quorate/key-proof/v1", asked.digest())
+    proof = b""
+    for key in asked.expected:
+        curve = curve_named(key.curve)
+        proof += pop.prove(
+            curve, bound, 0, curve.encode_int(1), curve.parse_point(key.root_key), curve.encode_int(2)
+        )
+    assert is_proved(asked, proof)
+    return {"text": asked.encode().decode(), "digest": asked.digest().hex(), "proof": proof.hex()}
 
 
 def _signed() -> Json:

@@ -20,11 +20,16 @@ from vaults.api.operations import (
 )
 from vaults.api.views import group_of, vault_of
 from vaults.errors import invalid
+from vaults.models import GroupStatus
 from wire.intent import CONVERTED, RETIRED
 
 _UPGRADE = "UpgradeToMainGroup"
 _HANDLINGS = {"Invalidate": RETIRED, "ConvertToSigningGroup": CONVERTED}
 _DEFAULT_HANDLING = "Invalidate"
+_SHARES_STAY = (
+    "Deleting a group erases nothing: its nodes keep usable shares of the key until a request of type Erase "
+    "for this group has succeeded."
+)
 
 
 class GroupById(ApiView):
@@ -62,11 +67,15 @@ class GroupById(ApiView):
 
 class GroupDelete(ApiView):
     @Operation(
-        "mpc_key_group.delete", "Delete a group", "Groups", answer=answer_object({"submitted": BOOLEAN})
+        "mpc_key_group.delete",
+        "Delete a group",
+        "Groups",
+        answer=answer_object({"submitted": BOOLEAN}, {"warning": TEXT}),
+        description=_SHARES_STAY,
     )
     def answer_post(self, call: Call, **ids: str) -> Any:
-        groups.delete_group(actor=call.actor, group=group_of(call, ids))
-        return {"submitted": True}
+        group = groups.delete_group(actor=call.actor, group=group_of(call, ids))
+        return {"submitted": True} | ({} if group.status == GroupStatus.NEW else {"warning": _SHARES_STAY})
 
 
 class HolderReplace(ApiView):

@@ -285,7 +285,7 @@ SCHEMAS: dict[str, Schema] = {
             ),
         }
     ),
-    "IntentDossier": answer_object(_DOSSIER),
+    "IntentDossier": answer_object(_DOSSIER, {"proof": TEXT}),
     "Receipt": answer_object({**_DOSSIER, "signatures": array(ref("Signature")), "names": _NAMES}),
     "Approvals": answer_object(
         {

@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from tss.builders.decrees import policy_change, role_change
 from tss.builders.draft import Draft
+from tss.builders.erase import erase
 from tss.builders.sharing import key_gen, key_gen_from_key_group, recovery, refresh, reshare
 from tss.builders.signing import sign
 from tss.builders.transfers import export, import_key
@@ -21,6 +22,7 @@ BUILDERS: dict[RequestType, Callable[[Wish], Draft]] = {
     RequestType.EXPORT: export,
     RequestType.ROLE_CHANGE: role_change,
     RequestType.POLICY_CHANGE: policy_change,
+    RequestType.ERASE: erase,
 }
 
 __all__ = ["BUILDERS", "Draft", "Wish"]

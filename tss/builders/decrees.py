@@ -4,12 +4,13 @@ from tss import freezes
 from tss.builders.draft import Draft
 from tss.builders.rosters import seats_of
 from tss.builders.safety import check_can_decide
+from tss.builders.software import check_all_know_erase
 from tss.builders.sources import electors, expected_keys, held_by
 from tss.builders.wish import Wish
 from vaults import policies
 from vaults.errors import invalid, missing, wrong_state
 from vaults.models import Group, GroupType
-from wire.intent import CONVERTED, RETIRED
+from wire.intent import CONVERTED, ERASE, RETIRED
 
 
 def role_change(wish: Wish) -> Draft:
@@ -54,6 +55,8 @@ def policy_change(wish: Wish) -> Draft:
     unchanged = policies.amended(wish.vault_policy, {}, predecessor=wish.vault_policy.hash())
     if policy == unchanged and freezes.standing(wish.vault.pk) is None:
         raise invalid("policy", "changes nothing")
+    if ERASE in policy.creators and ERASE not in wish.vault_policy.creators:
+        check_all_know_erase(wish.vault)
     for name in ("required_approvals", "export_approvals"):
         if getattr(policy, name) <= held.manifest.participants:
             continue

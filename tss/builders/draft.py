@@ -64,6 +64,7 @@ class Draft:
     new_policy_hash: bytes = b""
     original_main: str = ""
     batch: Batch | None = None
+    remaining_recovery: bytes = b""
 
     def target_reference(self) -> GroupReference:
         """How the intent names the target: by the set that it holds before, none when it holds none."""

@@ -12,6 +12,7 @@ from django.conf import settings
 
 from mpc.signing import (
     EXPORT,
+    KEY_PROOF,
     SIGN_BIP340,
     SIGN_ECDSA,
     SIGN_ECDSA_1,
@@ -19,10 +20,11 @@ from mpc.signing import (
     SIGN_ED25519_COBO,
 )
 from vaults.errors import ServiceError, wrong_state
-from vaults.models import Node
+from vaults.models import Holder, HolderStatus, Node, Vault
 from wire.batch import Batch
 from wire.credential import RS256
 from wire.electorate import DECODING_SINCE, Vote, tier_approvals, voters
+from wire.intent import ERASE
 from wire.manifest import Manifest
 from wire.payloads import Reading
 from wire.policy import VaultPolicy
@@ -32,6 +34,7 @@ from wire.software import version_of
 _RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
 # A transaction for which the spending tiers require other approvals than older nodes count.
 _DECODING = "policy.spending.decoding"
+_ERASE = f"policy.{ERASE}"
 
 # The first version whose nodes know it: a protocol, or a member as in `policy.limits`. "": leave it out.
 SINCE = {
@@ -50,6 +53,8 @@ SINCE = {
     "policy.book": "0.2.0",
     "policy.spending": "0.2.0",
     _DECODING: DECODING_SINCE,
+    KEY_PROOF: "0.3.0",
+    _ERASE: "0.3.0",
 }
 
 # What holders can do about it beside an upgrade.
@@ -58,6 +63,7 @@ _WHY = {
     "policy.book": "; or leave `book` out of the vault's policy",
     "policy.spending": "; or leave `spending` out of the vault's policy",
     _DECODING: "; older nodes decode this transaction wrongly, and would demand too few approvals",
+    _ERASE: f"; or leave {ERASE} out of `creators` in the vault's policy",
 }
 _IN_POLICIES = {"policy.book": "book", "policy.spending": "spending"}
 
@@ -72,6 +78,7 @@ def newer_in(
         found.append(_PAYLOADS)
     for policy in filter(None, policies):
         found += [member for member, name in _IN_POLICIES.items() if getattr(policy, name)]
+        found += [_ERASE] if ERASE in policy.creators else []
     return max(found, key=lambda member: version_of(SINCE[member]), default="")
 
 
@@ -94,6 +101,30 @@ def can_read(node: Node, card: Mapping[str, Any]) -> bool:
     """Whether the node's software knows all that the holder card of another says."""
     newer = any(each["algorithm"] == RS256 for each in card["card"]["credentials"])
     return not newer or version_of(node.software) >= version_of(SINCE[_RS256])
+
+
+def can_erase(node: Node) -> bool:
+    """Return whether the node's software knows the request type Erase."""
+    return version_of(node.software) >= version_of(SINCE[_ERASE])
+
+
+def check_all_know_erase(vault: Vault) -> None:
+    """Refuse a policy that names Erase while a node of any group in use could not read it.
+
+    Only the Main group votes on a policy, but every later request of every group carries it. Raises
+    ServiceError 2029.
+    """
+    holders = Holder.objects.filter(group__vault=vault, group__retired_at=None, status=HolderStatus.VALID)
+    old = {
+        f"{each.name} ({each.node.software or 'unknown'})"
+        for each in holders.select_related("node")
+        if not can_erase(each.node)
+    }
+    if old:
+        raise wrong_state(
+            f"software_too_old: a policy that allows {ERASE} needs {SINCE[_ERASE]} or newer on the nodes of"
+            f" all groups: {', '.join(sorted(old))}. Upgrade these nodes, replace them or delete their group"
+        )
 
 
 @dataclass(frozen=True)

@@ -86,9 +86,9 @@ class Wish:
         """The policy that governs the request."""
         return policy_of(self.vault.policy)
 
-    def target(self) -> Group:
+    def target(self, *, retired_too: bool = False) -> Group:
         """The group that it is for. Raises ServiceError 2003, 2006, 2028."""
-        return self._group(self.target_group_id, self.names.target, "target")
+        return self._group(self.target_group_id, self.names.target, "target", retired_too=retired_too)
 
     def source(self) -> Group:
         """The group whose holders deal and decide. Raises ServiceError 2003, 2006, 2028."""
@@ -100,13 +100,13 @@ class Wish:
             vault=self.vault, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at__isnull=True
         ).first()
 
-    def _group(self, group_id: str, field: str, what: str) -> Group:
+    def _group(self, group_id: str, field: str, what: str, *, retired_too: bool = False) -> Group:
         if not group_id:
             raise missing(field)
         key = parse_id(group_id)
         if key is None:
             raise invalid(field, "must be a UUID")
-        group = Group.objects.filter(pk=key, vault=self.vault, retired_at__isnull=True).first()
-        if group is None:
+        group = Group.objects.filter(pk=key, vault=self.vault).first()
+        if group is None or (group.retired_at is not None and not retired_too):
             raise not_found(f"{what} key share holder group")
         return group

@@ -3,7 +3,7 @@
 from typing import Any
 
 from tss.documents import intent_of, manifest_of
-from tss.models import SetStatement, ShareSet, TssRequest
+from tss.models import RequestType, SetStatement, ShareSet, State, TssRequest
 from vaults.representation import membership
 from vaults.selectors import memberships_elsewhere
 from wire.set_statement import ERASED
@@ -14,9 +14,12 @@ def erasures(request: TssRequest) -> list[dict[str, Any]]:
 
     The set is worthless once n - t + 1 have.
     """
+    # The last set of a retired group is superseded before its Erase has succeeded.
+    if request.type == RequestType.ERASE and request.state != State.SUCCEEDED:
+        return []
     hashes = [retired.certificate_hash.hex() for retired in intent_of(request.intent).retires]
     sets = ShareSet.objects.filter(certificate_hash__in=hashes, superseded_at__isnull=False)
-    return [_erasure(share_set) for share_set in sets.order_by("pk")]
+    return [progress(share_set) for share_set in sets.order_by("pk")]
 
 
 def also_holds(request: TssRequest) -> list[dict[str, Any]]:
@@ -30,7 +33,8 @@ def also_holds(request: TssRequest) -> list[dict[str, Any]]:
     ]
 
 
-def _erasure(share_set: ShareSet) -> dict[str, Any]:
+def progress(share_set: ShareSet) -> dict[str, Any]:
+    """Return how many holders of the set have signed that they erased their shares, and who has not."""
     manifest = manifest_of(share_set.manifest)
     statements = SetStatement.objects.filter(ceremony=share_set.ceremony_id, state=ERASED)
     erased = set(statements.values_list("node_id", flat=True))

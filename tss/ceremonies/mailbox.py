@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from audit import rationing
+from mpc.signing import KEY_PROOF
 from tss import jobs, memory
 from tss.ceremonies import blame, evidence, rounds, slots, supervisor
 from tss.documents import any_context_of, names_of
@@ -80,12 +81,17 @@ def _look_for_blame(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -> dict[s
 def _conclude(complete: Sequence[Mailbox]) -> dict[str, Exception]:
     """All messages are in: signatures are put together here, and certificates by a worker.
 
+    A worker also completes an Erase, because that locks the vault.
+
     Returns what went wrong with one, by its id.
     """
+    here = []
     for each in complete:
-        if each.ceremony.changes_shares:
+        if each.ceremony.changes_shares or each.ceremony.protocol == KEY_PROOF:
             jobs.ring(jobs.JobKind.DRIVE_CEREMONY, each.ceremony.session_id)
-    return supervisor.conclude_all([each for each in complete if not each.ceremony.changes_shares])
+        else:
+            here.append(each)
+    return supervisor.conclude_all(here)
 
 
 def _checked(mailbox: Mailbox | None, node: Node, envelope: Envelope) -> Mailbox:

@@ -147,8 +147,8 @@ def _facts_of(request: TssRequest) -> _Facts:
     [now] = _NOW(vault=request.vault_id)
     earlier = [ceremony for ceremony in ceremonies if ceremony.request_id == request.pk]
     stalled = any(each.state == CeremonyState.STALLED for each in earlier)
-    # R24: signing goes on with the active set. A decree waits like a change of shares.
-    waits = intent.makes_shares or not intent.runs_ceremony
+    # R24: signing goes on with the active set. A decree waits like a change of shares, as does an Erase.
+    waits = intent.makes_shares or not intent.runs_ceremony or intent.type == RequestType.ERASE
     busy = waits and any(each.state == CeremonyState.OPEN for each in ceremonies)
     problem = "" if stalled else obstacle(request)
     shown = (

@@ -15,7 +15,7 @@ from django.utils import timezone
 from mpc.certificate import Certificate
 from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
-from mpc.signing import Delivery, Signature
+from mpc.signing import KEY_PROOF, Delivery, Signature
 from runtime import clock
 from runtime.prepared import Prepared, Statement, at_once
 from runtime.together import alteration
@@ -28,6 +28,7 @@ from tss.errors import REFUSALS, Stale
 from tss.memory import Mailbox
 from tss.models import Ceremony, CeremonyState, ShareSet, State, TssRequest
 from tss.nodes import letters
+from tss.requests import erasing
 from tss.requests.approvals import voters_of, voters_question
 from tss.requests.lifecycle import also, alter, note, transition, with_all, with_fresh
 from vaults import services as vaults
@@ -76,7 +77,7 @@ def drive(session_id: str) -> datetime | None:
 def _drive(ceremony: Ceremony) -> datetime | None:
     # A web process may have died between storing a message and drawing its consequences.
     if rounds.advance(ceremony) and not ceremony.changes_shares:
-        conclude_signing(ceremony)
+        (_conclude_erase if ceremony.protocol == KEY_PROOF else conclude_signing)(ceremony)
         return None
     certificate = certificates.of_messages(ceremony)
     if certificate is not None:
@@ -99,6 +100,25 @@ def _drive(ceremony: Ceremony) -> datetime | None:
     verdict = verdict or _overdue(ceremony, now)
     judged(ceremony, verdict, actor=_DRIVER)
     return None
+
+
+def _conclude_erase(ceremony: Ceremony) -> None:
+    """Combine the Main group's proof and complete the Erase, or fail it and name the cause."""
+    try:
+        proof = b"".join(each.signature for each in signatures.combined(ceremony, ()))
+    except ProtocolAbort as error:
+        judged(ceremony, blame.broken(ceremony, error), actor=_DRIVER)
+        return
+
+    def step(fresh: TssRequest) -> None:
+        def rows() -> None:
+            _end(ceremony, **_SUCCEEDED)
+            erasing.apply(fresh, proof, _DRIVER)
+
+        if fresh.state == State.RUNNING and fresh.attempt == ceremony.attempt:
+            transition(request=fresh, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)
+
+    with_fresh(ceremony.request_id, step, locks=vaults.holding_vault(ceremony.vault_id))
 
 
 def conclude_signing(ceremony: Ceremony) -> None:

@@ -424,3 +424,5 @@ def seen(node: Node, software: str) -> None:
         Q(last_seen_at__isnull=True) | Q(last_seen_at__lt=clock.stamp() - _PRESENCE) | ~Q(software=software)
     )
     Node.objects.filter(stale, pk=node.pk).update(last_seen_at=clock.stamp(), software=software)
+    # The first response after an upgrade must already have what the new version can read.
+    node.software = software

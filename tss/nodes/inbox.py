@@ -30,7 +30,7 @@ from tss.models import (
     TssRequest,
     Voter,
 )
-from tss.nodes import catching_up, codes, letters, proved
+from tss.nodes import catching_up, codes, erasures, letters, proved
 from tss.proofs import to_base64
 from tss.requests import approvals
 from tss.requests.approvals import read_approvals
@@ -131,6 +131,7 @@ class News:
     codes: list[dict[str, str]] = field(default_factory=list)
     freezes: list[dict[str, Any]] = field(default_factory=list)
     policy_news: list[str] = field(default_factory=list)
+    erasures: list[dict[str, Any]] = field(default_factory=list)
     urgent: bool = False
 
     def __bool__(self) -> bool:
@@ -141,7 +142,7 @@ class News:
     def answer(self) -> dict[str, Any]:
         said = {name: value for name, value in vars(self).items() if name != "urgent"}
         # Nodes of 0.1.0 know none of these.
-        newer = ("codes", "freezes", "policy_news")
+        newer = ("codes", "freezes", "policy_news", "erasures")
         return {name: value for name, value in said.items() if value or name not in newer}
 
 
@@ -155,7 +156,8 @@ def read(node: Node, ask: Ask, *, again: bool = False) -> News:
     places = _PLACES.on(node=node.pk, sessions=sorted(ask.sessions))
     awaiting = _AWAITING.on(node=node.pk, known=known, now=timezone.now())
     of_known = (_CLOSED.on(node=node.pk, known=known), proved.taking(node, known)) if known else ()
-    with ahead(places, awaiting, *of_known, freezes.question(node), policy_news.question(node)):
+    erased = erasures.question(node, ask.epochs)
+    with ahead(places, awaiting, *of_known, freezes.question(node), policy_news.question(node), erased):
         _ceremonies(node, ask, news)
         if not (again and (news.starts or news.messages)):
             _requests(node, awaiting(), news)
@@ -163,6 +165,8 @@ def read(node: Node, ask: Ask, *, again: bool = False) -> News:
             _certificates(node, ask, news)
             _freezes(node, news)
             _policy_news(node, news)
+            news.erasures = erasures.news(node, ask.epochs, erased)
+            news.urgent |= bool(news.erasures)
     return news
 
 

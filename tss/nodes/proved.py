@@ -26,6 +26,7 @@ _LACKING = (
     "target_not_certified",
     "bad_decree",
     "bad_retires",
+    "bad_remaining_recovery",
     "source_not_main",
     "source_not_recovery",
     "wrong_role",

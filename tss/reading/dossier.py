@@ -6,7 +6,17 @@ from typing import Any
 
 from tss.ceremonies import signatures
 from tss.documents import intent_of, stored_certificate
-from tss.models import CeremonyState, Evidence, Message, Refusal, RequestType, ShareSet, State, TssRequest
+from tss.models import (
+    CeremonyState,
+    Erasure,
+    Evidence,
+    Message,
+    Refusal,
+    RequestType,
+    ShareSet,
+    State,
+    TssRequest,
+)
 from tss.proofs import certificates, to_base64
 from tss.representation import milliseconds, represent
 from tss.requests.approvals import approvals_of
@@ -21,11 +31,13 @@ def intent(request: TssRequest) -> dict[str, Any]:
     """All that the stand-alone verifier needs beside an anchor that somebody pinned (R3).
 
     certificate: base64 of the final certificate, "" where there is none; certificates: of the sets that the
-    intent names and of all before them, the KeyGen's first.
+    intent names and of all before them, the KeyGen's first; proof: base64, of a successful Erase only.
     """
     own = ShareSet.objects.filter(ceremony__request=request).values_list("certificate", flat=True).first()
     chain = certificates([intent_of(request.intent)])
+    proof = request.type == RequestType.ERASE and Erasure.objects.filter(request=request).first()
     return {
+        **({"proof": to_base64(bytes(proof.proof))} if proof else {}),
         "intent": json.loads(request.intent),
         "canonical": request.intent,
         "digest": request.digest,

@@ -1,6 +1,7 @@
 """Why a request is where it is: in words for people, with codes for programs."""
 
 from collections.abc import Callable, Iterable
+from datetime import UTC, datetime
 from typing import Any
 
 from django.conf import settings
@@ -9,7 +10,7 @@ from django.utils import timezone
 from tss.ceremonies import attempts, rounds
 from tss.ceremonies.erasure import also_holds, erasures
 from tss.documents import intent_of, names_of
-from tss.models import Ceremony, CeremonyState, Evidence, Refusal, SignedBy, State, TssRequest
+from tss.models import Ceremony, CeremonyState, Evidence, Refusal, RequestType, SignedBy, State, TssRequest
 from tss.nodes import reconcile
 from tss.reading.dossier import names_by_node
 from tss.representation import milliseconds, readable_tallies
@@ -19,6 +20,7 @@ from tss.votes import lacking_signatures
 from vaults.models import Node
 from vaults.representation import online
 from wire.canonical import CanonicalError
+from wire.erase import valid_until
 from wire.fields import WireError
 from wire.session import MAX_ATTEMPTS
 from wire.software import version_of
@@ -119,7 +121,8 @@ def _approved(request: TssRequest) -> _Answer:
     behind = _behind(request)
     waiting += behind
     names = names_by_node(request)
-    waiting += _nodes(request, list(names), names)
+    needed = intent_of(request.intent).eligible if request.type == RequestType.ERASE else names
+    waiting += _nodes(request, list(needed), names)
     if not waiting:
         waiting.append(_reason("queued", "a worker is about to open the ceremony"))
     advice = _TAKES_BACK if behind else "Nothing, if nodes and workers are up; it starts by itself."
@@ -165,7 +168,30 @@ def _ended(request: TssRequest) -> _Answer:
     return f"It is {request.state}{reason}.", [], _NEW_REQUEST
 
 
+def _erased(request: TssRequest) -> _Answer:
+    """Explain a successful Erase, which is complete only when the group's nodes have erased their shares."""
+    [progress] = erasures(request)
+    count = f"{progress['erased']} of {progress['participants']} nodes have erased their shares"
+    missing = progress["not_erased"]
+    if not missing:
+        return f"It has succeeded: {count}.", [], "Have the group's holders destroy their old backups."
+    names = dict(request.target_group.holders.values_list("node", "name"))
+    words = f"the nodes of {_named(missing, names)} have not signed that they erased their shares"
+    waiting = [_reason("erasure", words, missing), *_nodes(request, missing, names)]
+    until = datetime.fromtimestamp(valid_until(intent_of(request.intent)) / 1000, UTC)
+    advice = (
+        f"Keep these nodes running. Each node erases after the grace period, if it receives the Erase before "
+        f"{until:%Y-%m-%d %H:%M} UTC. If a node does not, read its log and request a new Erase."
+    )
+    if timezone.now() >= until:
+        advice = "Nodes no longer accept this Erase. Start the nodes named, and request a new Erase."
+    use = "are worthless" if progress["worthless"] else f"are usable until {progress['worthless_after']} have"
+    return f"It has succeeded: {count}. The remaining shares {use}.", waiting, advice
+
+
 def _succeeded(request: TssRequest) -> _Answer:
+    if request.type == RequestType.ERASE:
+        return _erased(request)
     kept = [each for each in erasures(request) if not each["worthless"]]
     if not kept:
         return "It has succeeded.", [], "Nothing."

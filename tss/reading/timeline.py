@@ -5,7 +5,7 @@ from typing import Any
 from django.db.models import Count, Max
 
 from tss.ceremonies import rounds
-from tss.models import Message, SetStatement, TssRequest
+from tss.models import Erasure, Message, RequestType, SetStatement, TssRequest
 from tss.reading.dossier import names_by_node
 from tss.representation import milliseconds
 from wire.envelope import ROUND_MESSAGE
@@ -77,7 +77,12 @@ def _rounds(request: TssRequest) -> list[dict[str, Any]]:
 
 
 def _statements(request: TssRequest, names: dict[str, str]) -> list[dict[str, Any]]:
-    rows = SetStatement.objects.filter(ceremony__request=request).order_by("received_at", "pk")
+    rows = SetStatement.objects.filter(ceremony__request=request)
+    if request.type == RequestType.ERASE and Erasure.objects.filter(request=request).exists():
+        rows = SetStatement.objects.filter(
+            ceremony__request__target_group=request.target_group_id, received_at__gte=request.created_at
+        )
+        names = dict(request.target_group.holders.values_list("node", "name")) | names
     return [
         {
             "time": milliseconds(row.received_at),
@@ -86,5 +91,5 @@ def _statements(request: TssRequest, names: dict[str, str]) -> list[dict[str, An
             "name": names.get(row.node_id, ""),
             "detail": {"session_id": row.ceremony_id},
         }
-        for row in rows
+        for row in rows.order_by("received_at", "pk")
     ]

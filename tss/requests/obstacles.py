@@ -6,7 +6,7 @@ from collections.abc import Collection
 from runtime.prepared import Prepared, Question
 from tss import freezes
 from tss.documents import intent_of, manifest_of
-from tss.models import CeremonyState, RequestType, ShareSet, State, TssRequest
+from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, State, TssRequest
 from tss.votes import tallies
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, RootKey, Vault
 from wire.canonical import CanonicalError
@@ -21,6 +21,7 @@ _SOURCES = {
     RequestType.RECOVERY: (GroupType.RECOVERY,),
     RequestType.ROLE_CHANGE: (GroupType.MAIN, GroupType.RECOVERY),
     RequestType.POLICY_CHANGE: (GroupType.MAIN,),
+    RequestType.ERASE: (GroupType.MAIN,),
 }
 
 _ACTIVE = Prepared(
@@ -92,6 +93,13 @@ def must_go_on(request: TssRequest) -> bool:
     return request.ceremonies.filter(state=CeremonyState.STALLED).exists()
 
 
+def unfinished_dealing(group: Group) -> str:
+    """Return why the group cannot be erased yet, or "": its holders have dealt shares that may be in use."""
+    stalled = Ceremony.objects.filter(state=CeremonyState.STALLED, request__source_group=group)
+    found = stalled.exclude(request__target_group=group).values_list("request", flat=True).first()
+    return f"the group deals the new shares of TSS request {found}: retry that one first" if found else ""
+
+
 def _named(request: TssRequest, intent: Intent) -> dict[str, tuple[str, str]]:
     """Group -> what the intent calls it, and its share set."""
     named = {str(request.target_group_id): ("target group", intent.target.certificate_hash.hex())}
@@ -106,6 +114,10 @@ def _sets(request: TssRequest, intent: Intent) -> str:
     """Test 47: a share set that the intent names was superseded."""
     named = _named(request, intent)
     held = {str(group_id): hash for group_id, hash in active_sets(named)()}
+    if intent.type == RequestType.ERASE:
+        # A retired group has no active set, and its nodes may still hold the last one.
+        sets = ShareSet.objects.filter(group=request.target_group_id).order_by("-epoch")
+        held[intent.target.group_id] = sets.values_list("certificate_hash", flat=True).first() or ""
     for group_id, (what, expected) in named.items():
         if held.get(group_id, "") != expected:
             return f"the {what} has another share set meanwhile"
@@ -114,6 +126,8 @@ def _sets(request: TssRequest, intent: Intent) -> str:
 
 def _groups(request: TssRequest, intent: Intent) -> str:
     target = request.target_group
+    if intent.type == RequestType.ERASE:
+        return _source(request, intent) or unfinished_dealing(target)
     if target.retired_at is not None:
         return "the target group was deleted or replaced meanwhile"
     if target.status == GroupStatus.NEW and not _same_seats(target.manifest, request.manifest):
@@ -143,6 +157,10 @@ def _source(request: TssRequest, intent: Intent) -> str:
         return "the source group was deleted or replaced meanwhile"
     if source.type not in _SOURCES[RequestType(intent.type)]:
         return f"the source group is a {source.type} meanwhile"
+    if source.type == GroupType.RECOVERY and request.state != State.RUNNING:
+        erases = TssRequest.objects.filter(target_group=source, type=RequestType.ERASE, state=State.RUNNING)
+        if erases.exists():
+            return "the source group is being erased"
     return ""
 
 

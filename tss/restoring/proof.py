@@ -21,9 +21,10 @@ from wire.assertion import PasskeyError
 from wire.ballot import check_passkey, complete, holder_cards
 from wire.canonical import Json
 from wire.electorate import votes
+from wire.erase import is_proved
 from wire.fields import Fields, WireError
 from wire.identity import HolderCard
-from wire.intent import Intent
+from wire.intent import ERASE, Intent
 from wire.manifest import Manifest
 from wire.passkey import PasskeyApproval, is_passkey
 from wire.policy import VaultPolicy
@@ -38,7 +39,7 @@ class Past:
     """A request of the past.
 
     texts: canonical JSON by name, as in the rows; approvals: (node id, SignedBy) -> the valid ones, in wire
-    form; certificate: of the shares that it made, None for a decree.
+    form; certificate: of the shares that it made, None for a decree; proof: of an Erase, else empty.
     """
 
     texts: Mapping[str, str]
@@ -48,6 +49,7 @@ class Past:
     policy: VaultPolicy
     approvals: Mapping[tuple[str, str], Json]
     certificate: Certificate | None
+    proof: bytes = b""
 
     @property
     def digest(self) -> str:
@@ -79,7 +81,10 @@ def read(value: Json) -> Past:
     if source is not None and not set(intent.eligible) <= set(source.node_ids):
         raise ItemRefused("bad_eligible", "somebody votes for the source who is no holder of it (R21)")
     approvals = _approvals(decisions, intent, holder_cards(manifest, source))
-    past = Past(texts, intent, manifest, source, policy, approvals, _certificate(encoded, intent))
+    # Nodes keep the proof of an Erase in the place of a certificate.
+    proof = _proof(encoded, intent) if intent.type == ERASE else b""
+    certificate = None if proof else _certificate(encoded, intent)
+    past = Past(texts, intent, manifest, source, policy, approvals, certificate, proof)
     by_node = {node_id for node_id, kind in approvals if kind == SignedBy.NODE}
     by_passkey = {node_id for node_id, kind in approvals if kind == SignedBy.PASSKEY}
     approved = complete(past.cards, by_node, by_passkey)
@@ -131,6 +136,13 @@ def _check_named(
         same = same and followed == (intent.new_policy_hash, intent.vault_id, intent.policy_hash)
     if not same:
         raise ItemRefused("documents_mismatch", "the documents are not those that the intent names")
+
+
+def _proof(encoded: str, intent: Intent) -> bytes:
+    proof = from_base64(encoded)
+    if not is_proved(intent, proof):
+        raise ItemRefused("bad_key_proof", "the proof of the Erase is missing or invalid")
+    return proof
 
 
 def _certificate(encoded: str, intent: Intent) -> Certificate | None:

@@ -14,6 +14,7 @@ from django.utils import timezone
 from mpc.certificate import Certificate
 from runtime.together import together
 from tss import services, waking
+from tss.builders.sources import expected_keys, held_by
 from tss.ceremonies import publish, rounds
 from tss.documents import stored_certificate
 from tss.errors import ItemRefused, Stale
@@ -31,7 +32,7 @@ from tss.models import (
     TssRequest,
     Voter,
 )
-from tss.requests import decrees
+from tss.requests import decrees, erasing
 from tss.requests.lifecycle import note, opened, transition
 from tss.requests.obstacles import obstacle
 from tss.restoring.proof import TEXTS, Past, check_certificate
@@ -56,6 +57,7 @@ _SOURCES: dict[str, tuple[tuple[str, ...], bool]] = {
     RequestType.RESHARE: (tuple(GroupType.values), True),
     RequestType.ROLE_CHANGE: ((GroupType.MAIN, GroupType.RECOVERY), False),
     RequestType.POLICY_CHANGE: ((GroupType.MAIN,), True),
+    RequestType.ERASE: ((GroupType.MAIN,), False),
 }
 # States from which a decree can still have gone its way; a new row has the last.
 _CAN_SUCCEED = (*OPEN_STATES, State.SUCCEEDED)
@@ -117,7 +119,9 @@ def _take_back(node: Node, vault: Vault, past: Past) -> bool:
 
     def rows() -> None:
         _end_ceremonies(request, past.certificate)
-        if past.certificate is None:
+        if past.proof:
+            erasing.apply(request, past.proof, actor)
+        elif past.certificate is None:
             decrees.apply(request)
             services.recheck(vault)
         else:
@@ -134,7 +138,12 @@ def _may_have_succeeded(request: TssRequest, actor: Actor, past: Past) -> bool:
     That may have been since the restore. It is believed once t holders show it: one of them is honest, and
     keeps only what the site had shown as done.
     """
-    if past.certificate is not None or past.intent.source is None or request.state in _CAN_SUCCEED:
+    if (
+        past.certificate is not None
+        or past.proof
+        or past.intent.source is None
+        or request.state in _CAN_SUCCEED
+    ):
         return True
     shown = RequestEvent.objects.filter(request=request, kind=_SHOWN)
     if not shown.filter(actor=actor.label).exists():
@@ -166,6 +175,9 @@ def _check_follows(vault: Vault, past: Past) -> Certificate | None:
     if in_place and target.certificate_hash != intent.source.certificate_hash:
         raise ItemRefused("wrong_target_set", f"a {intent.type} starts from the set that the group holds")
     _check_retires(vault, intent)
+    # The proof of an Erase was verified against the keys that the intent names.
+    if past.proof and intent.expected != expected_keys(held_by(source, "source")):
+        raise ItemRefused("bad_key_proof", "the proof of the Erase is for other keys than the vault's")
     active = ShareSet.objects.filter(group=source, active=True).first()
     if active is None or active.certificate_hash != intent.source.certificate_hash.hex():
         raise ItemRefused("not_yet", "the source group has another share set here")
@@ -181,7 +193,7 @@ def _check_follows(vault: Vault, past: Past) -> Certificate | None:
 def _check_retires(vault: Vault, intent: Intent) -> None:
     """R26: a request takes the place of its target's set, and a Recovery into a new group of Main's."""
     target, allowed = intent.target, set[str]()
-    if intent.makes_shares and target.certificate_hash:
+    if (intent.makes_shares and target.certificate_hash) or intent.type == RequestType.ERASE:
         allowed = {target.group_id}
     elif intent.type == RequestType.RECOVERY:
         main = Group.objects.filter(vault=vault, type=GroupType.MAIN, status="Valid", retired_at=None)

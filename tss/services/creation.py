@@ -191,6 +191,7 @@ def _build(wish: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         retires=draft.retires,
         new_policy_hash=draft.new_policy_hash,
         original_main=draft.original_main,
+        remaining_recovery=draft.remaining_recovery,
         operators_needed=safety.operators_needed(wish.vault, draft.manifest, _nodes(draft)),
         overlap_accepted=wish.accept_overlap,
         curves=tuple(key.curve for key in draft.expected) or CURVES,

@@ -1,0 +1,58 @@
+"""The request by which the Main group has another group's nodes erase their shares (R16)."""
+
+from django.db.models import Q
+
+from tss.builders.draft import Draft, HeldSet
+from tss.builders.software import can_erase
+from tss.builders.sources import electors, expected_keys, held_by, members
+from tss.builders.wish import Wish
+from tss.documents import manifest_of
+from tss.models import OPEN_STATES, Decision, RequestType, ShareSet, TssRequest
+from tss.requests.obstacles import unfinished_dealing
+from vaults.errors import invalid, wrong_state
+from vaults.models import Group, GroupType
+
+
+def erase(wish: Wish) -> Draft:
+    """Draft an Erase of a Signing, Recovery or former Main group, which may be deleted already."""
+    group, main = wish.target(retired_too=True), wish.active_main()
+    if main is None:
+        raise wrong_state("the vault has no active MainGroup")
+    if group.pk == main.pk:
+        raise invalid(wish.names.target, "the MainGroup cannot be erased: promote another group first")
+    if wish.source_group_id and wish.source().pk != main.pk:
+        raise invalid(wish.names.source, "only the MainGroup approves an Erase")
+    share_set = group.share_sets.order_by("-epoch").first()
+    if share_set is None:
+        raise wrong_state("the group has no shares to erase: delete it instead", wish.names.target)
+    if problem := unfinished_dealing(group):
+        raise wrong_state(problem, wish.names.target)
+    held = HeldSet(group, share_set, manifest_of(share_set.manifest))
+    return Draft(
+        target=group,
+        manifest=held.manifest,
+        seats={},
+        held=held,
+        source=electors(held_by(main, wish.names.source), wish),
+        expected=expected_keys(held),
+        retires=(held.retired(),),
+        # An older node cannot read the request. It receives the Erase once it is upgraded.
+        told={each.node_id: each.name for each in members(group) if can_erase(each.node)},
+        remaining_recovery=_remaining_recovery(group) if held.manifest.role == "recovery" else b"",
+    )
+
+
+def _remaining_recovery(group: Group) -> bytes:
+    """Return the certificate hash of another Recovery group that stays, or b"" if there is none.
+
+    Nodes do not count a group whose Erase they have approved, because they cannot know that it failed.
+    """
+    erases = TssRequest.objects.filter(
+        Q(state__in=OPEN_STATES) | Q(approvals__decision=Decision.APPROVE),
+        organisation=group.vault.organisation_id,
+        type=RequestType.ERASE,
+    )
+    others = ShareSet.objects.filter(
+        group__vault=group.vault_id, group__type=GroupType.RECOVERY, group__retired_at=None, active=True
+    ).exclude(Q(group=group) | Q(group__in=erases.values("target_group")))
+    return bytes.fromhex(others.order_by("pk").values_list("certificate_hash", flat=True).first() or "")
