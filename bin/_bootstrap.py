@@ -25,7 +25,11 @@ ROOT = Path(__file__).resolve().parent.parent
 CACHE = ROOT / ".cache"
 REQUIREMENTS = ROOT / "requirements"
 # LOCK: where the npm packages of its environment are listed.
-JAVASCRIPT = {"node": ROOT / "tests" / "sdk" / "javascript", "chains": ROOT / "tests" / "live" / "chains"}
+JAVASCRIPT = {
+    "node": ROOT / "tests" / "sdk" / "javascript",
+    "chains": ROOT / "tests" / "live" / "chains",
+    "differential": ROOT / "tests" / "live" / "differential",
+}
 OLDEST, NEWEST = (3, 11), (3, 14)
 
 # LOCK: its environment. What users get is in .venv, and nothing else: the tests start the product there.
@@ -36,12 +40,13 @@ ENVIRONMENTS = {
     "cobo-waas2-140": ".venv-cobo-waas2-140",
     "node": ".venv-node",
     "chains": ".venv-chains",
+    "differential": ".venv-differential",
     "package": ".venv-package",
 }
 
 
-# Made side by side, for pip waits half of the time; those of a row in turn: `chains` needs `node`.
-_ROWS = (("run",), ("dev",), ("cobo-waas2", "cobo-waas2-140", "package"), ("node", "chains"))
+# Made side by side, for pip waits half of the time; those of a row in turn: the last row needs `node`.
+_ROWS = (("run",), ("dev",), ("cobo-waas2", "cobo-waas2-140", "package"), ("node", "chains", "differential"))
 # Only one may install what the machine lacks.
 _machine = Lock()
 
@@ -123,7 +128,7 @@ def _make(name: str) -> None:
         _pip([str(python), "-m", "pip"], "install", "--requirement", str(cosmic_ray))
     if name == "node":
         _node.install(venv, JAVASCRIPT[name])
-    if name == "chains":
+    elif name in JAVASCRIPT:
         if not _ready("node"):
             _make("node")
         # Peers are what callers of contracts bring along; the tests only take the contracts.

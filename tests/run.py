@@ -29,7 +29,7 @@ _AT_ONCE = os.cpu_count() or 1
 PYTEST = ["-m", "pytest", f"--numprocesses={_AT_ONCE}", "--no-loadscope-reorder"]
 LIVE = "tests/live"
 # Live tests alone run them.
-CLIENTS = ("cobo-waas2", "node")
+CLIENTS = ("cobo-waas2", "node", "differential")
 # Bytes, of which a run takes a quarter.
 _ROOM = 8 << 30
 

@@ -1054,7 +1054,10 @@ def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
     # solana.com/docs/core/fees: a price in millionths for each unit, of which there are 1.4 million at most.
     most = min(max(units, default=1_400_000), 1_400_000)
     price = (most * max(unit_price, default=0) + 999_999) // 1_000_000
-    yield Pay(SOL, 5000 * signers + (price if tip is None else tip), NETWORK, payer(0))
+    if tip is not None:
+        # Version 1 should ignore a price in an instruction, but not every runtime does.
+        price = tip if old else max(tip, price)
+    yield Pay(SOL, 5000 * signers + price, NETWORK, payer(0))
 
 
 # --- Tron's transactions ------------------------------------------------------------------------------------

@@ -71,11 +71,17 @@ _HELD = (
     (("tss", "ceremonies/blame"), ("tss", "key_gen mailbox signing stalled")),
     (("waas", "signer_calls selectors"), ("waas", "refusals ceremonies refresh selecting")),
     (("vaults", "scopes"), ("vaults", "roles")),
-    (("wire/bitcoin", "spend owner finish"), ("wire", "bitcoin")),
-    (("wire", "payloads effects/typed_data effects/authorizations"), ("wire", "payloads typed_data")),
+    (("wire/bitcoin", "spend owner change finish"), ("wire", "bitcoin hidden_effects")),
+    (
+        ("wire", "payloads effects/typed_data effects/authorizations"),
+        ("wire", "payloads typed_data hidden_effects"),
+    ),
     (("webhooks", "guard"), ("webhooks", "guard")),
     (("audit", "chain"), ("audit", "verify")),
-    (("wire", "electorate ballot assertion user_token"), ("wire", "electorate passkeys wallet_objects")),
+    (
+        ("wire", "electorate ballot assertion user_token"),
+        ("wire", "electorate passkeys wallet_objects hidden_effects"),
+    ),
     (("wire", "envelope passkey"), ("wire", "envelope passkeys")),
     (
         ("mpc", "keygen_rules import_rules reshare_rules dealing_rules succession pop"),

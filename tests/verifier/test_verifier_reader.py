@@ -19,6 +19,7 @@ from tests.mpc.vectors import load
 from tests.wire.builders import policy
 from tests.wire.coins import PATHS, Coin, payment
 from tests.wire.coins import PAYEE as STRANGER
+from tests.wire.mistakes import amino
 from tests.wire.payments import BOOK, PAYEE, PAYEE_TEXT, USDC, call, tokens, transaction
 from tests.wire.test_bitcoin import BTC, LIES, ROOT, SEEDS, paid
 from tests.wire.test_cosmos import PAYMENT, WITH_A_NOTE
@@ -247,7 +248,7 @@ def test_r34_both_read_a_spoilt_message_of_solana_alike(message: bytes) -> None:
 
 
 @settings(max_examples=80)
-@given(spoilt([COINS, TETHERS, PAYMENT, WITH_A_NOTE]))
+@given(spoilt([COINS, TETHERS, PAYMENT, WITH_A_NOTE, amino()]))
 def test_r34_both_read_a_spoilt_transaction_of_tron_or_cosmos_alike(message: bytes) -> None:
     both(message, "ecdsa", "sha256")
 

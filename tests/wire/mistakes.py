@@ -8,7 +8,7 @@ from tests.wire.builders import EXPECTED
 from tests.wire.coins import PAYEE, Coin, payment
 from tests.wire.payments import call, transaction
 from tests.wire.test_effects import SAFE, TO, execute, packed
-from tests.wire.test_solana_messages import TRANSFER
+from tests.wire.test_solana_messages import NEWEST, TRANSFER
 from wire.batch import Batch, BatchItem, Payload
 from wire.book import Book, Token
 from wire.effects.solana import Message
@@ -29,9 +29,9 @@ TIERS = {
 }
 
 
-def with_budget(*instructions: tuple[bytes, bytes]) -> bytes:
+def with_budget(*instructions: tuple[bytes, bytes], transfer: bytes = TRANSFER) -> bytes:
     """Return a transfer of 1.5 SOL after compute budget instructions, each given as accounts and data."""
-    plain = Message.parse(TRANSFER)
+    plain = Message.parse(transfer)
     budget = (Instruction(3, accounts, data) for accounts, data in instructions)
     accounts = (*plain.accounts, b58decode("ComputeBudget111111111111111111111111111111"))
     changes = {"read_only": b"\0\2", "accounts": accounts, "instructions": (*budget, *plain.instructions)}
@@ -74,6 +74,7 @@ _NO_ITEMS = call("safeBatchTransferFrom(address,address,uint256[],uint256[],byte
 # Release 0.2.0 put these below the tier, and they are above it.
 UNDERSTATED = {
     "priority fee": signing(with_budget((b"", PRICE + b"\0")), "ed25519", "none"),
+    "price in version 1": signing(with_budget((b"", PRICE), transfer=NEWEST), "ed25519", "none"),
     "budget instruction": signing(with_budget((b"", b"\x09")), "ed25519", "none"),
     "amino": signing(amino(), hash="sha256"),
     "dust": bitcoins([Coin(50 * BTC), Coin(600, path="m/84/0/7/0/0")], Coin(49 * BTC, path="m/84/0/7/1/0")),

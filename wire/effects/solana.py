@@ -110,11 +110,12 @@ class Message(Form):
 
     def _fee(self, legacy: bool) -> int:
         """The most that it can be: a limit that is not set depends on the programs."""
-        if self.version == VERSION_1:
-            return self.signers * _FEE_OF_A_SIGNATURE + self.priority_fee
         units = self._largest(_UNIT_LIMIT, _MAX_UNITS, legacy)
-        price = self._largest(_UNIT_PRICE, 0, legacy)
-        return self.signers * _FEE_OF_A_SIGNATURE + -(-min(units, _MAX_UNITS) * price // _MILLION)
+        priority = -(-min(units, _MAX_UNITS) * self._largest(_UNIT_PRICE, 0, legacy) // _MILLION)
+        if self.version == VERSION_1:
+            # SIMD-0385 has the runtime ignore budget instructions here, but litesvm charges them.
+            priority = self.priority_fee if legacy else max(self.priority_fee, priority)
+        return self.signers * _FEE_OF_A_SIGNATURE + priority
 
     def _largest(self, kind: bytes, default: int, legacy: bool) -> int:
         """Return the largest number that compute budget instructions of this kind set."""

@@ -1,0 +1,146 @@
+"""Generated PSBTs, judged by BDK wallets that know only the vault's descriptors."""
+
+from base64 import b64encode
+from collections import Counter
+from random import Random
+
+import bdkpython as bdk
+from embit.networks import NETWORKS
+from embit.script import Script
+
+from tests.live.differential.oracle import DECODED, REJECTED, UNKNOWN, is_decoded, mutated
+from tests.verifier.test_verifier_reader import both_psbt
+from tests.wire.coins import PATHS, PAYEE, Coin, payment
+from tests.wire.test_bitcoin import ROOT
+from wire.address_list import Wanted, address_list
+from wire.batch import Batch, Payload
+from wire.effects.effect import NETWORK
+from wire.fields import WireError
+from wire.payloads import completed, readings
+
+# Bitcoin Core's default keypool.
+LOOKAHEAD = 1000
+STRANGERS = PAYEE, Script(b"\xa9\x14" + b"\7" * 20 + b"\x87"), Script(b"\x00\x20" + b"\7" * 32)
+CHAINS = {
+    "BTC": ("btc", bdk.Network.BITCOIN, bdk.NetworkKind.MAIN),
+    "test BTC": ("btc-test", bdk.Network.TESTNET, bdk.NetworkKind.TEST),
+}
+
+
+def watching(chain, network, keys, type):
+    descriptor = address_list([ROOT], Wanted(chain=chain, type=type, count=1))["descriptors"][0]
+    store = bdk.Persister.new_in_memory()
+    return bdk.Wallet.create_from_two_path_descriptor(
+        bdk.Descriptor(descriptor, keys), network, store, LOOKAHEAD
+    )
+
+
+class Bitcoin:
+    """Wallets for the four usual accounts of the main network, and of the test networks."""
+
+    def __init__(self):
+        self._wallets = {coin: [watching(*chain, type) for type in PATHS] for coin, chain in CHAINS.items()}
+
+    def case(self, random: Random) -> str:
+        psbt, accounts = generate(random)
+        honest = random.random() < 0.8
+        data = psbt.serialize() if honest else mutated(random, psbt.serialize())
+        scheme = "bip340" if psbt.inputs[0].taproot_internal_key else "ecdsa"
+        both_psbt(data, scheme)
+        try:
+            (spend,) = readings(completed(Batch(scheme, "", (), (Payload("psbt", data),)), ROOT), ROOT)
+        except WireError:
+            return REJECTED
+        if not is_decoded(spend.effects):
+            return UNKNOWN
+        try:
+            transaction = bdk.Psbt(b64encode(data).decode()).extract_tx_unchecked_fee_rate()
+        except bdk.PsbtParseError:
+            return REJECTED
+        # What the inputs spend is on the chain, whatever the PSBT claims.
+        coins = {(each.txid[::-1].hex(), each.vout): each.non_witness_utxo.vout[1] for each in psbt.inputs}
+        spent = [coins.get(outpoint(each)) for each in transaction.input()]
+        claimed = [(each.amount, each.script) for each in spend.spent]
+        if None in spent or claimed != [(each.value, each.script_pubkey.data) for each in spent]:
+            # A Taproot signature commits to all amounts and scripts, so a lie makes it worthless.
+            assert scheme == "bip340", data.hex()
+            return REJECTED
+        moves = [(each.script_pubkey.data, -each.value) for each in spent]
+        moves += [(each.script_pubkey.to_bytes(), each.value.to_sat()) for each in transaction.output()]
+        try:
+            self._compare(spend.effects, moves, accounts, honest)
+        except AssertionError as error:
+            raise AssertionError(f"{error}\n{spend.text}\n{data.hex()}") from None
+        return DECODED
+
+    def _compare(self, effects, moves, accounts, honest):
+        """moves: script and change of each input and output; accounts: of the vault's scripts."""
+        coin = effects[-1].asset.symbol
+        changes, said, strange = Counter(), Counter(), Counter()
+        for each in effects:
+            said[each.to] += each.amount
+        assert said[NETWORK] == -sum(change for _, change in moves), "the fee is another"
+        for script, change in moves:
+            party = self._watcher(script) or accounts.get(script, script)
+            changes[party] += change
+            if change > 0:
+                address = Script(script).address(NETWORKS["main" if coin == "BTC" else "test"])
+                strange[party] += min(change, said[address])
+        for party, change in changes.items():
+            if party != coin:
+                assert change <= strange[party], f"{party} gains {change}; decoded: {strange[party]}"
+        for name in CHAINS:
+            decoded = sum(said.values()) if name == coin else 0
+            assert -changes[name] <= decoded, f"the wallet loses {-changes[name]} {name}; decoded: {decoded}"
+        # A changed byte may have taken away the path by which change is recognised.
+        assert not honest or not strange[coin], "the wallet's own change is decoded as a payment"
+
+    def _watcher(self, script):
+        """Return the coin of the wallet that finds the script, or None."""
+        wanted = bdk.Script(script)
+        found = (coin for coin, wallets in self._wallets.items() if any(w.is_mine(wanted) for w in wallets))
+        return next(found, None)
+
+
+def outpoint(spending):
+    previous = spending.previous_output
+    return bytes.fromhex(str(previous.txid))[::-1].hex(), previous.vout
+
+
+def generate(random):
+    """Return a PSBT, and the account of each of the vault's scripts in it."""
+    network = random.choice((0, 0, 0, 1))
+    odd = [account(random, network, usual=False) for _ in range(2)]
+
+    def coin(amount):
+        kind, path = random.choice(odd) if random.random() < 0.35 else account(random, network, usual=True)
+        branch = random.choice((0, 1, 1, 1, 1, 1, 1, 2))
+        index = random.choice((0, 1, 2, 3, 19, 20, 500, 999, 1000, 999_999))
+        return Coin(amount, kind, path=f"{path}/{branch}/{index}")
+
+    coins = [coin(random.choice((600, 10**5, 10**8, 10**10))) for _ in range(random.choice((1, 2, 2, 3, 4)))]
+    left, outputs = sum(each.amount for each in coins), []
+    for _ in range(random.choice((0, 1, 2, 2, 3, 4))):
+        amount = min(left, random.choice((0, 600, 601, left // 2, left * 9 // 10, coins[0].amount)))
+        left -= amount
+        others = STRANGERS if random.random() < 0.9 else (Script(b"\x6a\1a"), Script(b""))
+        outputs.append(coin(amount) if random.random() < 0.65 else (amount, random.choice(others)))
+    psbt = payment(ROOT, coins, outputs)
+    scripts = [each.non_witness_utxo.vout[1] for each in psbt.inputs] + psbt.outputs
+    accounts = {
+        found.script_pubkey.data: (each.kind, each.path.rsplit("/", 2)[0])
+        for each, found in zip((*coins, *outputs), scripts, strict=True)
+        if isinstance(each, Coin)
+    }
+    return psbt, accounts
+
+
+def account(random, network, usual):
+    """Return the script type and the path of an account."""
+    kind = random.choice([*PATHS])
+    purpose = PATHS[kind].split("/")[1]
+    if usual:
+        return kind, f"m/{purpose}/{network}/0"
+    far = f"m/{purpose}/1873402911/2019283746/77"
+    paths = f"m/{purpose}/{network}/7", f"m/{purpose}/{1 - network}/0", f"m/85/{network}/0", far, "m"
+    return kind, random.choice(paths)

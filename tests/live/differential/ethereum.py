@@ -1,0 +1,363 @@
+"""Generated EVM transactions and Safe proposals, executed on anvil with real tokens and Safes."""
+
+import re
+import subprocess
+import time
+from collections import Counter
+from contextlib import contextmanager
+from random import Random
+
+from coincurve import PrivateKey
+
+from mpc.message_hash import hash_message
+from mpc.signing import Signature
+from tests.live.chains.ethereum import Ethereum
+from tests.live.differential.oracle import (
+    DECODED,
+    ENVIRONMENT,
+    FAILED,
+    REJECTED,
+    UNKNOWN,
+    Transfer,
+    check_balances,
+    is_decoded,
+    mutated,
+)
+from tests.verifier.test_verifier_reader import ETHEREUM, both, both_typed
+from tests.wire import typed
+from tests.wire.payments import call
+from tests.wire.test_effects import EXECUTE, packed
+from wire.addresses import ethereum
+from wire.effects import authorizations, reader, rlp
+from wire.effects.effect import Allow, OwnerChange, Pay, Unknown
+from wire.effects.typed_data import TypedData
+from wire.effects.words import sentence
+
+PACKAGES = ENVIRONMENT / "javascript" / "node_modules"
+PRESETS = PACKAGES / "@openzeppelin/contracts/build/contracts"
+# The package of each version, and the published addresses of its MultiSend and MultiSendCallOnly.
+SAFES = {
+    "safe-contracts": (
+        0x38869BF66A61CF6BDB996A6AE40D5853FD43B526,
+        0x9641D764FC13C8B624C04430C7356C1C7C8102E2,
+    ),
+    "safe-smart-account": (
+        0x218543288004CD07832472D464648173C77D7EB7,
+        0xA83C336B20401AF773B6219BA5027174338D1836,
+    ),
+}
+LIBRARIES = [each for pair in SAFES.values() for each in pair]
+KEY = PrivateKey(b"\1" * 32)
+VAULT = int(ethereum(KEY.public_key.format()), 16)
+PAYEE, STRANGER, MINER, INTRUDER = (int(digit * 40, 16) for digit in "789a")
+# Writes to the storage of whoever runs it by DELEGATECALL.
+INTRUDER_CODE = "0x60016112345500"
+SAFE_NONCE_SLOT = 5
+
+
+def topic(event):
+    return f"0x{hash_message('keccak256', event.encode()).hex()}"
+
+
+TRANSFER, APPROVAL = topic("Transfer(address,address,uint256)"), topic("Approval(address,address,uint256)")
+APPROVAL_FOR_ALL = topic("ApprovalForAll(address,address,bool)")
+SINGLE = topic("TransferSingle(address,address,address,uint256,uint256)")
+BATCH = topic("TransferBatch(address,address,address,uint256[],uint256[])")
+
+
+def text(account):
+    return f"0x{account:040x}"
+
+
+def sign(message):
+    return KEY.sign_recoverable(hash_message("keccak256", message), hasher=None)
+
+
+@contextmanager
+def anvil(log):
+    """Run anvil on loopback, with its output in the file `log`."""
+    (program,) = PACKAGES.glob("@foundry-rs/anvil-*/bin/anvil")
+    command = [program, "--host", "127.0.0.1", "--port", "0", "--chain-id", "1"]
+    with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
+        try:
+            while not (found := re.search(r"Listening on (\S+)\n", log.read_text())):
+                assert process.poll() is None, log.read_text()
+                time.sleep(0.05)
+            yield Ethereum(f"http://{found[1]}")
+        finally:
+            process.kill()
+
+
+class Evm:
+    """A chain on which the vault owns three Safes, and all four have ether, tokens and items."""
+
+    def __init__(self, chain):
+        self._chain, self.safes = chain, []
+        chain.ask("anvil_setCoinbase", text(MINER))
+        chain.ask("anvil_setCode", text(INTRUDER), INTRUDER_CODE)
+        makers = [self._install(package, libraries) for package, libraries in SAFES.items()]
+        for number in range(3):
+            code, factory = makers[number % 2]
+            setup = "setup(address[],uint256,address,bytes,address,address,uint256,address)"
+            owners = call(setup, [VAULT, *self.safes], 1, 0, b"", 0, 0, 0, 0)
+            new = "createProxyWithNonce(address,bytes,uint256)", int.from_bytes(code), owners, number
+            self.safes.append(chain.read(factory, *new))
+            chain.run(factory, *new)
+        self.holders = [VAULT, *self.safes]
+        token = chain.deploy(PRESETS / "ERC20PresetMinterPauser.json", b"Token", b"T")
+        items = chain.deploy(PRESETS / "ERC721PresetMinterPauserAutoId.json", b"Items", b"I", b"")
+        editions = chain.deploy(PRESETS / "ERC1155PresetMinterPauser.json", b"")
+        self.token, self.items, self.editions = map(int.from_bytes, (token, items, editions))
+        for each in self.holders:
+            chain.fund(text(each))
+            chain.run(token, "mint(address,uint256)", each, 10**12)
+            chain.run(items, "mint(address)", each)
+        chain.run(editions, "mintBatch(address,uint256[],uint256[],bytes)", VAULT, [0, 1], [99, 99], b"")
+        # Lets each Safe use transferFrom on the vault's tokens.
+        chain.ask("anvil_impersonateAccount", text(VAULT))
+        for each in self.safes:
+            data = f"0x{call('approve(address,uint256)', each, 2**256 - 1).hex()}"
+            chain.ask("eth_sendTransactionSync", {"from": text(VAULT), "to": text(self.token), "data": data})
+        self.nonce = len(self.safes)
+        self._relayer = chain.ask("eth_accounts")[0].lower()
+
+    def _install(self, package, libraries):
+        """Put a version's MultiSend contracts at their published addresses; return its Safe and factory."""
+        folder = PACKAGES / "@safe-global" / package / "build/artifacts/contracts"
+        for name, published in zip(("MultiSend", "MultiSendCallOnly"), libraries, strict=True):
+            deployed = self._chain.deploy(folder / f"libraries/{name}.sol/{name}.json")
+            code = self._chain.ask("eth_getCode", f"0x{deployed.hex()}", "latest")
+            self._chain.ask("anvil_setCode", text(published), code)
+        names = "Safe.sol/Safe.json", "proxies/SafeProxyFactory.sol/SafeProxyFactory.json"
+        return [self._chain.deploy(folder / name) for name in names]
+
+    def case(self, random: Random) -> str:
+        prepare = self._proposal if random.random() < 0.25 else self._transaction
+        effects, request, shown = prepare(Generator(self, random))
+        if request is None:
+            return REJECTED
+        snapshot = self._chain.ask("evm_snapshot")
+        try:
+            try:
+                receipt = self._chain.ask(*request)
+            except AssertionError:
+                return REJECTED  # The node refused it, for example for its nonce.
+            return self._compare(effects, receipt)
+        except AssertionError as error:
+            raise AssertionError(f"{error}\n{[*map(sentence, effects)]}\n{shown}") from None
+        finally:
+            self._chain.ask("evm_revert", snapshot)
+
+    def _transaction(self, generator):
+        message = generator.transaction()
+        both(message, *ETHEREUM)
+        effects, parsed = reader.effects(*ETHEREUM, message), reader.transaction(*ETHEREUM, message)
+        if parsed is None:
+            assert not is_decoded(effects), message.hex()
+            return effects, None, ""
+        made = sign(message)
+        raw = parsed.signed(Signature(made[:64], b"", made[64]))
+        return effects, ("eth_sendRawTransactionSync", f"0x{raw.hex()}"), message.hex()
+
+    def _proposal(self, generator):
+        """Return a SafeTx that the vault signs as typed data, and that a relayer submits."""
+        safe = generator.random.choice(self.safes)
+        to, value, data, operation, price = generator.operation(safe, 1)
+        document = typed.safe(text(to), data, operation, value=value, gasPrice=price, safeTxGas=price * 10**6)
+        document["domain"]["verifyingContract"] = text(safe)
+        assert both_typed(document)
+        parsed = TypedData.parse(typed.data(document))
+        made = sign(parsed.signed)
+        signature = made[:64] + bytes([27 + made[64]])
+        content = call(EXECUTE, to, value, data, operation, price * 10**6, 0, price, 0, 0, signature)
+        sent = {"from": self._relayer, "to": text(safe), "data": f"0x{content.hex()}", "gas": hex(3 * 10**6)}
+        return [*authorizations.effects(parsed, "")], ("eth_sendTransactionSync", sent), document
+
+    def _trace(self, receipt, tracer, **options):
+        settings = {"tracer": tracer, "tracerConfig": options}
+        return self._chain.ask("debug_traceTransaction", receipt["transactionHash"], settings)
+
+    def _compare(self, effects, receipt):
+        assert receipt["from"] in (text(VAULT), self._relayer), "the chain hashed other bytes"
+        state = self._trace(receipt, "prestateTracer", diffMode=True)
+        self._check_control(effects, state)
+        if not is_decoded(effects):
+            return UNKNOWN
+        changes = Counter()
+        for account, after in state["post"].items():
+            if "balance" in after and account not in (text(MINER), self._relayer):
+                before = state["pre"].get(account, {}).get("balance", "0x0")
+                changes[("", None), account] = int(after["balance"], 16) - int(before, 16)
+        for log in receipt["logs"]:
+            for asset, payer, to, amount in self._moved(log):
+                changes[asset, payer] -= amount
+                changes[asset, to] += amount
+            self._check_allowance(effects, log)
+        check_balances([self._transfer(each) for each in effects if isinstance(each, Pay)], changes)
+        shown = " ".join(map(sentence, effects)).lower()
+        for contract in called(self._trace(receipt, "callTracer")):
+            assert contract in shown, f"{contract} is called, and not named"
+        return DECODED if receipt["status"] == "0x1" else FAILED
+
+    def _check_control(self, effects, state):
+        """Assert that a change of a Safe's owners or modules is announced, even in an unknown call."""
+        alarms = [each for each in effects if isinstance(each, OwnerChange | Unknown)]
+        announced = any(isinstance(each, OwnerChange) or each.forbidden for each in alarms)
+        for safe in map(text, self.safes):
+            slots = {
+                int(slot, 16) for side in state.values() for slot in side.get(safe, {}).get("storage", ())
+            }
+            assert announced or slots <= {SAFE_NONCE_SLOT}, f"the control of Safe {safe} changes unannounced"
+
+    def _transfer(self, effect):
+        asset, amount = (effect.asset.contract.lower(), effect.asset.number), effect.amount
+        if effect.asset.unsure and asset[0] == text(self.items):
+            asset, amount = (asset[0], amount), 1
+        return Transfer(asset, effect.payer.lower() or text(VAULT), effect.to.lower(), amount)
+
+    def _moved(self, log):
+        """Return asset, payer, recipient and amount of each transfer that the event reports."""
+        kind, parties, words = event(log)
+        if kind == TRANSFER:
+            number, amount = (None, words[0]) if words else (int(parties[2], 16), 1)
+            return [((log["address"], number), *parties[:2], amount)]
+        if kind not in (SINGLE, BATCH):
+            return []
+        pairs = (
+            [words] if kind == SINGLE else zip(words[3 : 3 + words[2]], words[4 + words[2] :], strict=True)
+        )
+        return [((log["address"], number), *parties[1:], amount) for number, amount in pairs]
+
+    def _check_allowance(self, effects, log):
+        kind, parties, words = event(log)
+        # Tokens report an allowance of nothing when a transfer clears or uses it.
+        if kind not in (APPROVAL, APPROVAL_FOR_ALL) or words == [0] or not int(parties[1], 16):
+            return
+        granted = [
+            each
+            for each in effects
+            if isinstance(each, Allow)
+            and [each.asset.contract.lower(), each.owner.lower() or text(VAULT), each.spender.lower()]
+            == [log["address"], *parties[:2]]
+        ]
+        assert granted, f"{parties[1]} gets an allowance that is not decoded"
+        if kind == APPROVAL and words:
+            assert words[0] <= sum(each.amount for each in granted), f"the allowance is {words[0]}"
+
+
+def event(log):
+    """Return an event's kind, its indexed values as addresses, and the numbers in its data."""
+    data = log["data"][2:]
+    words = [int(data[at : at + 64], 16) for at in range(0, len(data), 64)]
+    return log["topics"][0], [f"0x{each[-40:]}" for each in log["topics"][1:]], words
+
+
+def called(frame):
+    """Yield the addresses that get a CALL. The code that a Safe runs by DELEGATECALL acts as that Safe."""
+    if frame["type"] == "CALL":
+        yield frame["to"]
+    for inner in frame.get("calls", ()):
+        yield from called(inner)
+
+
+class Generator:
+    """Calls that the accounts of an Evm can make, nested in Safes and batches, and mutated at each level."""
+
+    def __init__(self, evm, random):
+        self.evm, self.random = evm, random
+
+    def transaction(self):
+        random = self.random
+        to, value, data = self.call(VAULT, 0)
+        nonce, price = rlp.integer(self.evm.nonce), rlp.integer(random.choice((2, 50, 900)) * 10**9)
+        rest = [rlp.integer(3 * 10**6), to.to_bytes(20), rlp.integer(value), data]
+        access = random.choice(([], [[STRANGER.to_bytes(20), [bytes(32)]]]))
+        message = random.choice(
+            (
+                rlp.encode([nonce, price, *rest, b"\1", b"", b""]),
+                b"\1" + rlp.encode([b"\1", nonce, price, *rest, access]),
+                b"\2" + rlp.encode([b"\1", nonce, random.choice((b"", price)), price, *rest, access]),
+            )
+        )
+        return mutated(random, message) if random.random() < 0.08 else message
+
+    def call(self, caller, depth):
+        """Return recipient, value and data of a call by the vault or by a Safe."""
+        random, evm = self.random, self.evm
+        owned = evm.holders[evm.holders.index(caller) + 1 :]
+        kind = random.random()
+        if owned and kind < (0.35 if depth else 0.7):
+            to = random.choice(owned)
+            target, value, data, operation, price = self.operation(to, depth + 1)
+            # A Safe takes the call of an owner as that owner's signature.
+            approved = caller.to_bytes(32) + bytes(32) + b"\1"
+            data = call(EXECUTE, target, value, data, operation, price * 10**6, 0, price, 0, 0, approved)
+            value = random.choice((0, 0, 0, 5))
+        elif kind > (0.8 if depth else 0.97):
+            to, value, data = caller if depth else random.choice(owned), 0, self.takeover()
+        else:
+            to, value, data = self.payment(caller)
+        return to, value, self.spoil(data) if data and random.random() < 0.15 else data
+
+    def operation(self, safe, depth):
+        """Return recipient, value, data, operation and gas price of a Safe's transaction."""
+        random = self.random
+        kind, price = random.random(), int(random.random() < 0.04)
+        if kind < 0.05:
+            return INTRUDER, 0, call("transfer(address,uint256)", PAYEE, 1), 1, price
+        if kind < 0.6:
+            return *self.call(safe, depth), 0, price
+        steps = []
+        for _ in range(random.choice((0, 1, 2, 2, 3))):
+            to, value, data = self.call(safe, depth)
+            step = (0, 0 if to == safe and random.random() < 0.5 else to, value, data)
+            steps.append(packed(*((1, INTRUDER, 0, b"") if random.random() < 0.04 else step)))
+        batch = b"".join(steps)
+        data = call("multiSend(bytes)", mutated(random, batch) if random.random() < 0.08 else batch)
+        data = self.spoil(data) if random.random() < 0.05 else data
+        return random.choice(LIBRARIES), random.choice((0, 0, 7)), data, int(random.random() < 0.95), price
+
+    def payment(self, caller):
+        random, evm = self.random, self.evm
+        to = random.choice((PAYEE, PAYEE, STRANGER, 0, *evm.holders))
+        amount, item, count = random.randrange(10**6), evm.holders.index(caller), random.randrange(3)
+        many = "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)"
+        some = "safeTransferFrom(address,address,uint256,uint256,bytes)"
+        choices = (
+            *[(to, amount * 10**12, b"")] * 3,
+            *[(evm.token, 0, call("transfer(address,uint256)", to, amount))] * 2,
+            (evm.token, 0, call("transferFrom(address,address,uint256)", VAULT, to, amount)),
+            (
+                evm.token,
+                0,
+                call("approve(address,uint256)", STRANGER, random.choice((0, amount, 2**256 - 1))),
+            ),
+            (evm.token, 0, call("increaseAllowance(address,uint256)", STRANGER, amount)),
+            (evm.token, 0, call("burn(uint256)", amount)),
+            (evm.items, 0, call("transferFrom(address,address,uint256)", caller, to, item)),
+            (evm.items, 0, call("safeTransferFrom(address,address,uint256)", caller, to, item)),
+            (evm.items, 0, call("approve(address,uint256)", STRANGER, item)),
+            (evm.items, 0, call("setApprovalForAll(address,bool)", STRANGER, random.randrange(2))),
+            (evm.editions, 0, call(some, caller, to, 1, 5, b"")),
+            (evm.editions, 0, call(many, caller, to, [0, 1][:count], [2, 3][:count], b"")),
+        )
+        return random.choice(choices)
+
+    def takeover(self):
+        choices = (
+            call("enableModule(address)", STRANGER),
+            call("setFallbackHandler(address)", INTRUDER),
+            call("approveHash(bytes32)", 2**255),
+            call("addOwnerWithThreshold(address,uint256)", STRANGER, 1),
+            call("swapOwner(address,address,address)", 1, VAULT, STRANGER),
+            call("removeOwner(address,address,uint256)", 1, VAULT, 1),
+            call("changeThreshold(uint256)", 2),
+        )
+        return self.random.choice(choices)
+
+    def spoil(self, data):
+        """Return the call data with a suffix, with unused bits set, or with any other change."""
+        random = self.random
+        word = 4 + 32 * random.randrange(max(1, (len(data) - 4) // 32))
+        dirty = data[:word] + b"\1" + data[word + 1 :]
+        return random.choice((data + b"\0", data + random.randbytes(32), dirty, mutated(random, data)))

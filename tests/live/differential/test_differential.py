@@ -1,0 +1,77 @@
+"""R34: the decoders against litesvm, anvil and a Bitcoin wallet, on generated and mutated transactions.
+
+In every case the node and the verifier must say the same, without an exception. If a transaction counts as
+fully decoded, no balance may fall by more, and no other party may gain more, than the decoding says.
+bin/test runs a few cases with a fixed seed, bin/differential many with a new one.
+"""
+
+import os
+import secrets
+import sys
+from collections import Counter
+from functools import partial
+from random import Random
+
+import pytest
+
+from mpc.message_hash import hash_message
+from tests.live.differential.oracle import DECODED, ENVIRONMENT
+from verifier import quorate_verify
+
+pytestmark = pytest.mark.slow
+
+# Cases in bin/test, and in the campaign.
+CASES = {"solana": (1000, 100_000), "ethereum": (400, 20_000), "bitcoin": (300, 20_000)}
+
+
+@pytest.fixture(params=CASES)
+def chain(request, monkeypatch, tmp_path):
+    """Return the name of a chain and its model, which needs the packages of the differential environment."""
+    packages = [*map(str, ENVIRONMENT.glob("lib/python*/site-packages"))]
+    assert packages, "run `python3 -m bin._bootstrap node differential` first, as bin/test does"
+    monkeypatch.setattr(sys, "path", [*sys.path, *packages])
+    # The verifier's Keccak in Python would take most of the time.
+    monkeypatch.setattr(quorate_verify, "keccak256", partial(hash_message, "keccak256"))
+    if request.param == "solana":
+        from tests.live.differential.solana import Solana
+
+        yield request.param, Solana()
+    elif request.param == "bitcoin":
+        if sys.version_info >= (3, 14):
+            pytest.skip("bdkpython has no build for Python 3.14")
+        from tests.live.differential.bitcoin import Bitcoin
+
+        yield request.param, Bitcoin()
+    else:
+        from tests.live.differential.ethereum import Evm, anvil
+
+        with anvil(tmp_path / "anvil.log") as running:
+            yield request.param, Evm(running)
+
+
+def run(model, seed, cases):
+    """Return how many cases ended in each way."""
+    outcomes = Counter()
+    for number in range(cases):
+        try:
+            outcomes[model.case(Random(f"{seed}:{number}"))] += 1
+        except Exception as error:
+            error.add_note(f"case {number} of seed {seed}")
+            raise
+    # A decoder that calls everything unknown would never disagree with the chain.
+    assert outcomes[DECODED] > cases // 5, outcomes
+    return outcomes
+
+
+def test_r34_the_decoding_is_what_the_chain_executes(chain):
+    name, model = chain
+    run(model, "brief", CASES[name][0])
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(0)
+def test_r34_the_decoding_is_what_the_chain_executes_at_length(chain):
+    name, model = chain
+    seed = os.environ.get("QUORATE_DIFFERENTIAL_SEED") or secrets.token_hex(4)
+    cases = int(os.environ.get("QUORATE_DIFFERENTIAL_CASES") or CASES[name][1])
+    print(f"\n{name}, seed {seed}, {cases} cases: {dict(run(model, seed, cases))}")
