@@ -14,6 +14,7 @@ from signers.store.database import Database, open_database
 from signers.store.introductions import Introductions
 from signers.store.payments import DAY_MS, Payment, Payments
 from signers.store.schema import STEPS, Step, bring_forward
+from signers.store.signed_requests import Binding, SignedRequestRecord, SignedRequests
 from signers.store.unsent import (
     ANSWER,
     AUDIT_WORD,
@@ -74,6 +75,18 @@ def test_r35_payments_larger_than_any_number_of_a_database_are_kept(database: Da
     # The next one clears away what no limit counts any more.
     payments.add("e", "v", [replace(huge, time=now + DAY_MS)])
     assert database.rows("SELECT digest FROM payments") == [("e",)]
+
+
+def test_r35_signed_requests_expire_and_the_first_binding_stays(database: Database) -> None:
+    bring_forward(database)
+    kept, first = SignedRequests(database), SignedRequestRecord("d", "m", 10, "", "key", "inv-17", "paid")
+    assert kept.add(SignedRequestRecord("d", "d", 10, "a bad signature"), now=0)
+    assert (kept.add(first, now=0), kept.add(replace(first, digest="e"), now=10)) == (True, False)
+    assert kept.get("d") == first
+    kept.bind(first, "1")
+    kept.bind(replace(first, payments_hash="other"), "2")
+    assert kept.add(replace(first, digest="f", message_hash="n", keep_until=20), now=11)
+    assert (kept.get("d"), kept.binding(first)) == (None, Binding("paid", "1"))
 
 
 def test_r5_introductions_outlive_their_request_only_where_the_node_had_a_part_in_it(

@@ -208,6 +208,9 @@ OTHERWISE = {
     (f"POST {REQUESTS}", "source_key_share_holder_group.tss_node_ids"),
     ("POST /vaults/{vault_id}/requests", "export.node_id"),
     ("POST /vaults/{vault_id}/requests", "import.node_id"),
+    # The client's own name for a payment, by which the coordinator looks nothing up.
+    ("POST /vaults/{vault_id}/requests", "external_id"),
+    ("POST /requests/{tss_request_id}/replace", "external_id"),
 }
 
 

@@ -1,0 +1,61 @@
+"""What the client signs and the coordinator forwards passes a node's verification (R35)."""
+
+import pytest
+
+from client import ApiError
+from mpc.xpub import ExtendedPublicKey
+from tests.client.test_client import PAYMENT
+from tests.tss.nodes import SYSTEM
+from tests.wire.coins import PAYEE, Coin, payment
+from tests.wire.test_solana_messages import TRANSFER
+from tests.wire.typed import data, permit
+from tss import proofs
+from tss.documents import intent_of
+from vaults import services
+from vaults.scopes import ALL_SCOPES
+from wire.signed_request import verify
+
+
+def verified(world, request):
+    shown = proofs.documents(world.row(request))
+    return verify(shown["signed_request"], intent_of(shown["intent"])) if "signed_request" in shown else None
+
+
+@pytest.mark.paired
+def test_every_kind_of_request_has_a_verified_requester(world):
+    vault = world.client().vault("Treasury")
+    kinds = [
+        {"evm": [PAYMENT, PAYMENT | {"nonce": 1}]},
+        {"typed": data(permit()).decode()},
+        {"text": "I agree"},
+    ]
+    kinds.append({"solana": TRANSFER, "note": "cafe\u0301", "group": str(world.site.group.id)})
+    assert len({verified(world, vault.sign(**each)).external_id for each in kinds}) == len(kinds)
+
+    xpub = world.site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
+    outputs = [(10**7, PAYEE), Coin(10**7, place="1/0")]
+    psbt = payment(ExtendedPublicKey.parse(xpub, "secp256k1"), [Coin(2 * 10**7 + 1000)], outputs)
+    # The coordinator and the nodes find the paths that this PSBT leaves out.
+    psbt.inputs[0].bip32_derivations.clear()
+    first = vault.sign(psbt=psbt.serialize(), idempotency_key="inv-17")
+    world.decide(first)
+    original, bump = verified(world, first), verified(world, first.replace())
+    assert (bump.external_id, bump.payments_hash) == ("inv-17", original.payments_hash)
+
+
+@pytest.mark.paired
+def test_only_the_same_key_with_the_same_external_id_is_the_requester_of_a_replacement(world):
+    client = world.client()
+    vault = client.vault("Treasury")
+    first = vault.sign(evm=PAYMENT, idempotency_key="inv-17")
+    world.decide(first)
+    with pytest.raises(ApiError, match="must be that of the replaced request, which has inv-17"):
+        client.post(f"/requests/{first.id}/replace", {"external_id": "inv-18"})
+    for bad in ("x" * 256, "é", 17):
+        with pytest.raises(ApiError, match="external_id"):
+            client.post(f"/vaults/{vault.id}/requests", {"type": "Sign", "external_id": bad})
+    other = services.generate_api_key(
+        actor=SYSTEM, organisation=world.site.organisation, name="other", scopes=ALL_SCOPES
+    )
+    replacement = world.client(key=other.secret).request(first.id).replace()
+    assert (replacement.external_id, verified(world, replacement)) == ("inv-17", None)
