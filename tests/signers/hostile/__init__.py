@@ -1,0 +1,1 @@
+"""A generated hostile coordinator against real nodes, judged by an independent model."""
