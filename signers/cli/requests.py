@@ -114,14 +114,20 @@ def freeze(context: Context, vault: str, reason: str, yes: bool) -> None:
 @click.option(
     "--keep",
     is_flag=True,
-    help=f"As `unit --page` runs it: one code for good, browsers stay logged in, port {NODE_PAGE_PORT}.",
+    help=f"As `unit --page` runs it: a lasting code, browsers stay logged in, port {NODE_PAGE_PORT}.",
 )
 @click.option("--code", "only_code", is_flag=True, help="Print the code of the page that is kept, no more.")
+@click.option(
+    "--revoke", is_flag=True, help="Log out every browser, replace that code, and print the new one."
+)
 @pass_context
-def confirm_page(context: Context, port: int, keep: bool, only_code: bool) -> None:
+def confirm_page(context: Context, port: int, keep: bool, only_code: bool, revoke: bool) -> None:
     """Show what waits on a page in a browser on this machine, until interrupted; approve or reject there."""
+    only_code = only_code or revoke
     port = port or (NODE_PAGE_PORT if keep or only_code else 0)
     with context.node() as node, suppress(Stopped), stopping():
+        if revoke:
+            confirm.revoke(node)
         if only_code:
             _announce(f"http://127.0.0.1:{port}", confirm.kept_code(node))
             return

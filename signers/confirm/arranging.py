@@ -8,7 +8,7 @@ import secrets
 from collections.abc import Mapping
 from getpass import getuser
 
-from signers.confirm.html import Forms, Response, page, safe, section, to, words
+from signers.confirm.html import Forms, Response, page, page_changed, safe, section, shown_hash, to, words
 from signers.coordinator.answers import Peer
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
@@ -22,13 +22,12 @@ from wire.identity import HolderCard, fingerprint_words
 
 
 class Arranging:
-    """Pages of one session. What was shown is kept, so that nothing else can be pinned than what was read."""
+    """The settings pages of one session. trials: the address of the last trial message, by its hash."""
 
-    def __init__(self, node: Node, forms: Forms) -> None:
+    def __init__(self, node: Node, forms: Forms, trials: dict[str, str]) -> None:
         self._node = node
         self._forms = forms
-        self._peers: dict[str, Peer] = {}
-        self._tried = ""
+        self._trials = trials
 
     def respond(self, method: str, path: str, form: Mapping[str, str]) -> Response | None:
         """None for a path that is not of these. Raises NodeError."""
@@ -42,7 +41,7 @@ class Arranging:
             ("POST", "passkeys", "remove"): lambda: self._remove_passkey(form),
             ("GET", "messages", ""): self._messages,
             ("POST", "messages", ""): lambda: self._try(form),
-            ("POST", "messages", "arrived"): self._arrived,
+            ("POST", "messages", "arrived"): lambda: self._arrived(form),
             ("POST", "messages", "off"): self._off,
         }
         view = views.get((method, kind, name))
@@ -64,7 +63,7 @@ class Arranging:
             ),
         ]
         if store.anchors.all():
-            rows.append(("vaults", "Vaults", "their words, for holders who join them"))
+            rows.append(("vaults", "Vaults", "their words, and whether their policies are in force"))
         items = (f'<li><a href="/{path}">{name}</a> <span>{said}</span></li>' for path, name, said in rows)
         return section("Settings", f"<ul>{''.join(items)}</ul>")
 
@@ -73,7 +72,6 @@ class Arranging:
     def _holders(self) -> Response:
         own, pins = self._node.store.card(), self._node.store.pins.all()
         peers = sorted(self._node.unpinned_peers(), key=lambda each: each.name)
-        self._peers = {each.card.node_id: each for each in peers}
         parts = [
             "<p>Call each holder, or meet them. Ask which twelve words <em>their</em> node shows as its own."
             " Say yes only if you read the same here: the site could show you somebody else's node.</p>",
@@ -94,13 +92,13 @@ class Arranging:
 
     def _peer(self, peer: Peer) -> str:
         card, name = peer.card, safe(peer.name)
-        form = self._forms.compared("/holders", f"{name} read out these words", node_id=card.node_id)
+        form = self._forms.compared("/holders", f"{name} read out these words", shown=_shown(peer))
         return section(name, _words_of(card) + form, RUN_BY[card.kind])
 
     def _pin(self, form: Mapping[str, str]) -> Response:
-        peer = self._peers.get(form.get("node_id", ""))
+        peer = next((each for each in self._node.unpinned_peers() if _shown(each) == form.get("shown")), None)
         if peer is None:
-            raise NodeError("page_too_old", "load the page again, and compare once more")
+            raise page_changed()
         self._node.pin_peers([peer], checked_how=form.get("how", ""), pinned_by=getuser())
         return to("/holders")
 
@@ -186,23 +184,34 @@ class Arranging:
     def _try(self, form: Mapping[str, str]) -> Response:
         address = form.get("address", "").strip()
         channel.sender(address)(channel.trial(self._node.identity.node_id))
-        self._tried = address
-        yes = self._forms.form("/messages/arrived", '<button class="yes">Yes, and only I read it</button>')
+        # With a key, because the address may contain a password.
+        shown = self._node.data_key.mac("quorate/trial-address/v1", address.encode()).hex()
+        self._trials.clear()
+        self._trials[shown] = address
+        yes = self._forms.form(
+            "/messages/arrived", '<button class="yes">Yes, and only I read it</button>', shown=shown
+        )
         return page(
             200,
             "Did the message arrive?",
             f'<section>{yes}</section><p><a href="/messages">No: try again</a></p>',
         )
 
-    def _arrived(self) -> Response:
-        if not self._tried:
+    def _arrived(self, form: Mapping[str, str]) -> Response:
+        address = self._trials.pop(form.get("shown", ""), "")
+        if not address:
             raise NodeError("page_too_old", "send the trial message again")
-        self._node.telling.address, self._tried = self._tried, ""
+        self._node.telling.address = address
         return to("/")
 
     def _off(self) -> Response:
         self._node.telling.address = ""
         return to("/messages")
+
+
+def _shown(peer: Peer) -> str:
+    """Return the hash of all that a pin stores. The node id stands for the keys (R4)."""
+    return shown_hash(peer.name, peer.card.node_id, peer.card.kind)
 
 
 def _words_of(card: HolderCard) -> str:

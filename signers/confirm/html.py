@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from html import escape
 from urllib.parse import parse_qs
 
-from signers.errors import plain
+from mpc.encoding import tagged_hash
+from signers.errors import NodeError, plain
 
 STYLE = """
 :root { color-scheme: light dark; --text: #22303a; --quiet: #566470; --page: #f5f7f8; --card: #fff;
@@ -83,6 +84,22 @@ def safe(text: str) -> str:
     return escape(plain(text))
 
 
+def shown_hash(*parts: str | bytes) -> str:
+    """Return the hash that a form carries of what its page displayed.
+
+    Another tab can load the same page in the meantime, and the coordinator can give it other contents.
+    """
+    return tagged_hash(
+        "quorate/page-contents/v1", *(each.encode() if isinstance(each, str) else each for each in parts)
+    ).hex()
+
+
+def page_changed() -> NodeError:
+    return NodeError(
+        "page_too_old", "this is no longer what the page showed: load it again, and compare once more"
+    )
+
+
 def words(text: str) -> str:
     """Twelve, as people read them out: by number."""
     return f'<ol class="words">{" ".join(f"<li>{word}</li>" for word in text.split())}</ol>'
@@ -97,7 +114,7 @@ def page(status: int, title: str, content: str) -> Response:
         status,
         f'<!doctype html><html lang="en"><head><meta charset="utf-8"><title>{title}</title>'
         '<meta name="viewport" content="width=device-width, initial-scale=1">'
-        '<link rel="stylesheet" href="/style.css"></head>'
+        '<link rel="stylesheet" href="/style.css"><script src="/session.js" defer></script></head>'
         '<body><header><a href="/">Your node</a><span>on this machine</span></header>'
         f"<main><h1>{title}</h1>{content}</main></body></html>",
     )

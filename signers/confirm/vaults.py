@@ -4,8 +4,9 @@ from collections.abc import Callable, Mapping
 from getpass import getuser
 from urllib.parse import quote
 
-from signers.confirm.html import Forms, Response, page, safe, section, to, words
+from signers.confirm.html import Forms, Response, page, page_changed, safe, section, shown_hash, to, words
 from signers.errors import NodeError, utc
+from signers.vault import governance
 from signers.vault.node import Node
 from wire.address_list import KINDS, Wanted, address_list
 from wire.anchor import Anchor
@@ -15,12 +16,11 @@ _COUNT = 5
 
 
 class Vaults:
-    """Pages of one session. An anchor that was shown is kept, so that no other can be pinned."""
+    """The vault pages of one session."""
 
     def __init__(self, node: Node, forms: Forms) -> None:
         self._node = node
         self._forms = forms
-        self._shown: dict[str, Anchor] = {}
 
     def respond(self, method: str, path: str, form: Mapping[str, str]) -> Response | None:
         """None for a path that is not of these. Raises NodeError."""
@@ -29,6 +29,7 @@ class Vaults:
             ("GET", "vaults"): self._list,
             ("GET", "addresses"): lambda: self._addresses(vault_id, form),
             ("GET", "vault"): lambda: self._offer(vault_id),
+            ("POST", "lift"): lambda: self._lift(form),
             ("POST", "vault"): lambda: self._join(vault_id, form),
         }
         view = views.get((method, kind))
@@ -40,12 +41,34 @@ class Vaults:
             section(
                 f"Vault {safe(each.anchor.vault_id)}",
                 f"{words(each.anchor.vault_words())}"
-                f'<p><a href="/addresses/{quote(each.anchor.vault_id)}">Its addresses</a></p>',
+                f'<p><a href="/addresses/{quote(each.anchor.vault_id)}">Its addresses</a></p>'
+                f"{self._policy(each.anchor)}",
             )
             for each in known
         )
         lead = "Who is to join one of these calls you, and compares its words." if known else "None yet."
         return page(200, "Vaults", f"<p>{lead}</p>{''.join(rows)}")
+
+    def _policy(self, anchor: Anchor) -> str:
+        store = self._node.store
+        parts = [f"<p>Its policy is {safe(governance.of_vault(store, anchor))}.</p>"]
+        for change in store.pending_changes.of_vault(anchor.vault_id):
+            name = f"{change.parsed_intent.type} {safe(change.request_id)}"
+            lift = self._forms.form(
+                "/lift", "<button>It failed: lift the restriction</button>", shown=change.digest
+            )
+            parts.append(
+                f'<p class="mind">You approved {name}. It is {governance.PENDING}. Before you lift this'
+                f" restriction, ask the other holders whether the change really failed.</p>{lift}"
+            )
+        return "".join(parts)
+
+    def _lift(self, form: Mapping[str, str]) -> Response:
+        change = self._node.store.pending_changes.get(form.get("shown", ""))
+        if change is None:
+            raise NodeError("no_pending_change", "this change no longer restricts the node")
+        self._node.lift_restriction(change)
+        return to("/vaults")
 
     def _addresses(self, vault_id: str, form: Mapping[str, str]) -> Response:
         """From the root keys in this node's own store, to be compared with what the site shows."""
@@ -85,8 +108,9 @@ class Vaults:
 
     def _offer(self, vault_id: str) -> Response:
         shown = self._node.offered_anchor(vault_id)
-        self._shown[vault_id] = shown
-        yes = self._forms.compared(f"/vault/{quote(vault_id)}", "A holder read out these words")
+        yes = self._forms.compared(
+            f"/vault/{quote(vault_id)}", "A holder read out these words", shown=shown_hash(shown.encode())
+        )
         return page(
             200,
             "Join a vault",
@@ -96,8 +120,8 @@ class Vaults:
         )
 
     def _join(self, vault_id: str, form: Mapping[str, str]) -> Response:
-        shown = self._shown.get(vault_id)
-        if shown is None:
-            raise NodeError("page_too_old", "load the page again, and compare once more")
+        shown = self._node.offered_anchor(vault_id)
+        if shown_hash(shown.encode()) != form.get("shown"):
+            raise page_changed()
         self._node.pin_anchor(shown, checked_how=form.get("how", ""), pinned_by=getuser())
         return to("/")

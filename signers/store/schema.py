@@ -235,6 +235,8 @@ _OWN_KNOWLEDGE = (
         protocol TEXT NOT NULL, node_id TEXT NOT NULL, PRIMARY KEY (protocol, node_id))""",
     "CREATE TABLE policy_status (vault_id TEXT PRIMARY KEY, statement TEXT NOT NULL, gaps TEXT NOT NULL)",
 )
+# Browsers that are logged in to the node's page (signers.confirm.sessions).
+_PAGE_SESSIONS = "CREATE TABLE page_sessions (mac BLOB PRIMARY KEY, expires BIGINT NOT NULL)"
 STEPS = (
     Step("0.1.0", _RELEASED, only_adds=True),
     Step("0.2.0", (_HISTORY,), only_adds=True),
@@ -249,6 +251,7 @@ STEPS = (
     Step("0.3.0", _SIGNED_REQUESTS, only_adds=True),
     Step("0.3.0", _REQUEST_IDS, only_adds=True),
     Step("0.3.0", _OWN_KNOWLEDGE, only_adds=True),
+    Step("0.3.0", (_PAGE_SESSIONS,), only_adds=True),
 )
 
 # Which steps a database has had. only_adds: 1 or 0, for programs that do not know the step.

@@ -6,9 +6,10 @@ from contextlib import closing
 
 import pytest
 
+from signers.confirm import sessions
 from signers.store.identity import Identity
 from tests.accounts.authenticator import Authenticator
-from tests.signers.test_confirm_page import Browser
+from tests.signers.test_confirm_page import Browser, hidden_fields
 from tests.signers.test_join import peers
 from tests.signers.test_transport import server
 from tests.signers.world import World
@@ -30,13 +31,12 @@ def test_r5_only_a_node_whose_words_were_shown_is_pinned(world: World, browser: 
         store.set_setting("coordinator", url)
         _, shown = browser.get("/holders")
         assert "Dora read out these words" in shown
-        for guess in (mallory.node_id, ""):
-            assert browser.post("/holders", token=token, node_id=guess, how="x")[0].status == 500
-        assert browser.post("/holders", token="guess", node_id=dora.node_id, how="x")[0].status == 403
+        right = hidden_fields(shown)["shown"]
+        for guess in (mallory.node_id, dora.node_id, ""):
+            assert browser.post("/holders", token=token, shown=guess, how="x")[0].status == 500
+        assert browser.post("/holders", token="guess", shown=right, how="x")[0].status == 403
         assert len(store.pins.all()) == before
-        assert (
-            browser.post("/holders", token=token, node_id=dora.node_id, how="by telephone")[0].status == 303
-        )
+        assert browser.post("/holders", token=token, shown=right, how="by telephone")[0].status == 303
         assert "Dora read out" not in browser.get("/holders")[1]
     (pin,) = (each for each in store.pins.all() if each.label == "Dora")
     assert (pin.node_id, pin.checked_how) == (dora.node_id, "by telephone")
@@ -67,9 +67,12 @@ def test_r33_an_address_counts_once_its_trial_message_has_arrived(world: World, 
         assert "not_sent" in browser.post("/messages", token=token, address=phone.url)[1]
         assert browser.post("/messages/arrived", token=token)[0].status == 500
         phone.answer = lambda request: Reply()
-        browser.post("/messages", token=token, address=phone.url)
+        _, other_tab = browser.post("/messages", token=token, address=f"{phone.url}/other")
+        _, asked = browser.post("/messages", token=token, address=phone.url)
+        assert browser.post("/messages/arrived", **hidden_fields(other_tab))[0].status == 500
+        assert "bad_channel" in browser.post("/messages", token=token, address="https://a:[b@127.0.0.1/")[1]
         assert telling.address == ""
-        assert browser.post("/messages/arrived", token=token)[0].status == 303
+        assert browser.post("/messages/arrived", **hidden_fields(asked))[0].status == 303
         assert telling.address == phone.url
         assert phone.url not in browser.get("/messages")[1]
     browser.post("/messages/off", token=token)
@@ -80,6 +83,6 @@ def test_a_page_that_was_closed_opens_where_the_link_led(browser: Browser) -> No
     _, closed = browser.get("/request/abc?x=1")
     assert 'name="next" value="/request/abc?x=1"' in closed
     for wanted, led in (("/passkeys", "/passkeys"), ("//evil.example", "/"), ("https://evil.example", "/")):
-        browser.pages._opened = False
+        browser.pages._code_used = False
         response, _ = browser.post("/open", code=browser.pages.code, next=wanted)
-        assert response.headers["Location"] == led
+        assert sessions.split(response.headers["Location"])[1] == led

@@ -15,12 +15,18 @@ import pytest
 from quickstart.processes import python
 from signers.confirm.pages import Pages
 from signers.confirm.server import Server
+from signers.confirm.sessions import Session
 from signers.vault import standing
 from tests.signers.mailbox import Request
 from tests.signers.test_cli import ROOT, ok
 from tests.signers.world import World
 
 HOSTILE = "<script>alert(1)</script>\u202e\u202dlive evil p\u0430yment"
+
+
+def hidden_fields(text: str, action: str = "") -> dict[str, str]:
+    form = re.search(rf'<form method="post" action="[^"]*{action}">(.*?)</form>', text)
+    return dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)">', form[1]))
 
 
 class Browser:
@@ -30,7 +36,7 @@ class Browser:
         self.server = Server(0)
         self.pages = Pages(world.nodes["a"], self.server.origins, kept=kept)
         self.origin = self.server.origins[0]
-        self.cookie = ""
+        self.cookie = self.prefix = ""
         self._pool = ThreadPoolExecutor(1)
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
@@ -50,7 +56,12 @@ class Browser:
         response, _ = self.post("/open", code=self.pages.code)
         assert response.status == 303
         self.cookie = response.headers["Set-Cookie"].partition(";")[0]
-        return self.pages._forms.token
+        self.prefix = response.headers["Location"].rstrip("/")
+        return Session(self.prefix.rpartition("/")[2], self.cookie.partition("=")[2]).forms.token
+
+    def hidden(self, path: str, action: str = "") -> dict[str, str]:
+        """Load a page, and return the hidden fields of its first form whose action ends like this."""
+        return hidden_fields(self.get(path)[1], action)
 
     def _call(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> tuple[HTTPResponse, str]:
         answer = self._pool.submit(self._exchange, method, path, body, headers)
@@ -62,7 +73,7 @@ class Browser:
     ) -> tuple[HTTPResponse, str]:
         connection = HTTPConnection("127.0.0.1", self.server.server_port, timeout=20)
         host = self.origin.removeprefix("http://")
-        connection.request(method, path, body, {"Host": host, "Cookie": self.cookie, **headers})
+        connection.request(method, self.prefix + path, body, {"Host": host, "Cookie": self.cookie, **headers})
         response = connection.getresponse()
         text = response.read().decode()
         connection.close()
@@ -89,13 +100,13 @@ def decided(world: World, request: Request) -> str:
 
 
 def test_a_request_is_shown_and_approved(world: World, browser: Browser, request_: Request) -> None:
-    token = browser.open()
+    browser.open()
     _, listed = browser.get("/")
     assert f"/request/{request_.digest}" in listed
     _, shown = browser.get(f"/request/{request_.digest}")
     assert " ".join(request_.digest[at : at + 4] for at in range(0, 64, 4)) in shown
     assert "KeyGen: Make a new root key" in shown
-    response, _ = browser.post(f"/request/{request_.digest}/approve", token=token)
+    response, _ = browser.post(f"/request/{request_.digest}/approve", **hidden_fields(shown, "approve"))
     assert response.status == 303
     assert decided(world, request_) == "approve"
     assert [each.node_id for each in request_.decisions.values()] == [world.node_id("a")]
@@ -130,9 +141,10 @@ def test_a13_what_the_requester_says_is_only_text(world: World, browser: Browser
 def test_a_refused_request_says_why_and_cannot_be_approved(
     world: World, browser: Browser, request_: Request
 ) -> None:
-    token = browser.open()
+    browser.open()
+    form = browser.hidden(f"/request/{request_.digest}", "approve")
     (world.state("a") / "policy.toml").write_text("version = 1\n")
-    response, text = browser.post(f"/request/{request_.digest}/approve", token=token)
+    response, text = browser.post(f"/request/{request_.digest}/approve", **form)
     assert (response.status, "no_rule" in text) == (409, True)
     assert decided(world, request_) == ""
 
@@ -170,8 +182,9 @@ def test_p16_a_get_changes_nothing(world: World, browser: Browser, request_: Req
 def test_p17_other_sites_reach_nothing(
     world: World, browser: Browser, request_: Request, status: int, headers: dict[str, str]
 ) -> None:
-    token = browser.open()
-    response, _ = browser.post(f"/request/{request_.digest}/approve", headers, token=token)
+    browser.open()
+    form = browser.hidden(f"/request/{request_.digest}", "approve")
+    response, _ = browser.post(f"/request/{request_.digest}/approve", headers, **form)
     assert response.status == status
     assert decided(world, request_) == ""
 
@@ -183,10 +196,10 @@ def test_p17_a_form_needs_its_token(world: World, browser: Browser, request_: Re
     assert decided(world, request_) == ""
 
 
-def test_p17_no_script_runs_and_no_frame_holds_it(browser: Browser) -> None:
+def test_p17_no_foreign_script_runs_and_no_frame_holds_it(browser: Browser) -> None:
     for response, _ in (browser.get("/"), browser.get("/style.css")):
         policy = response.headers["Content-Security-Policy"]
-        assert policy.startswith("default-src 'none'; style-src 'self'")
+        assert policy.startswith("default-src 'none'; style-src 'self'; script-src 'self';")
         assert "frame-ancestors 'none'" in policy
         assert response.headers["Cache-Control"] == "no-store"
 
@@ -218,12 +231,12 @@ def test_the_command_prints_address_and_code(tmp_path: Path) -> None:
 def test_a_page_that_is_kept_knows_its_browsers_after_a_restart(world: World) -> None:
     """A link on the site's page leads to it; a form there does not."""
     first, again = Browser(world, kept=True), Browser(world, kept=True)
-    first.open()
-    again.cookie = first.cookie
+    token = first.open()
+    again.cookie, again.prefix = first.cookie, first.prefix
     cross = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}
     assert again.get("/", **cross)[0].status == 200
     assert again.get("/", **{**cross, "Sec-Fetch-Mode": "no-cors"})[0].status == 403
-    assert again.post("/request/x/approve", cross, token=again.pages._forms.token)[0].status == 403
+    assert again.post("/request/x/approve", cross, token=token)[0].status == 403
     assert first.pages.code == again.pages.code != Browser(world).pages.code
     for each in (first, again):
         each.close()

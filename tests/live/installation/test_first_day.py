@@ -109,6 +109,14 @@ class Person:
         self.node.page.get_by_role("button", name="Open").click()
         self.keep("node-opened", self.node)
 
+    def follows_to_the_node(self, link):
+        # Three people's nodes are on this one machine, so the pages cannot all have the port of the link.
+        path = re.fullmatch(r"http://127\.0\.0\.1:47113(/.+)", link)[1]
+        # The link has no session. The closed page continues it in the session that the browser remembers.
+        assert self.node.page.goto(self.node.origin + path, wait_until="commit").status == 403
+        self.node.page.wait_for_url(re.compile("/session/"))
+        self.node.expect_fault("403")
+
     def next_letter(self):
         """What their node writes, but for the trial."""
 
@@ -231,8 +239,7 @@ def _let_passkey_approve(person):
     person.keep("passkey-and-node")
     link = page.get_by_role("link", name="Let it approve for my node").get_attribute("href")
     words = page.locator("article strong").inner_text()
-    # Three people's nodes are on this one machine, so the pages cannot all have the port of the link.
-    person.node.open(re.fullmatch(r"http://127\.0\.0\.1:47113(/.+)", link)[1])
+    person.follows_to_the_node(link)
     expect(person.node.page.locator(".words")).to_have_text(words)
     person.keep("passkey-on-the-node", person.node)
     person.node.page.get_by_role("button", name="Yes, it is mine").click()
@@ -309,7 +316,7 @@ def _approve_on_the_node(person, what):
     person.keep(f"{what}-request")
     person.desk.page.get_by_text("Without a code: decide on your node").click()
     link = person.desk.page.get_by_role("link", name="Open my node's page").get_attribute("href")
-    person.node.open(re.fullmatch(r"http://127\.0\.0\.1:47113(/.+)", link)[1])
+    person.follows_to_the_node(link)
     person.keep(f"{what}-node", person.node)
     person.node.page.get_by_role("button", name="Approve").click()
     expect(person.node.page.get_by_role("status")).to_contain_text("You have approved")
