@@ -18,6 +18,7 @@ def shown(vault: Lineage, **changes: Any) -> Documents:
     vault.decrees = [vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))]
     documents = vault.documents(vault.decide(vault.refresh(), "a"))
     texts = {name: value for name, value in vars(documents).items() if isinstance(value, str)}
+    del texts["signed_request"]  # A coordinator leaves it out where there is none.
     sent = {**texts, "decisions": list(documents.decisions), **parse_json(documents.proofs().encode())}
     return Documents.from_json({**sent, **changes}, "documents")
 
