@@ -6,7 +6,7 @@ from itertools import chain
 
 from signers.errors import plain
 from signers.vault.describe import ShownRequest
-from wire.effects.effect import Allow, Pay, Text
+from wire.effects.effect import Allow, OwnerChange, Pay, Text
 from wire.effects.words import MAX_SAID, is_clear, sentence
 from wire.meaning import JOINS, LEAVES, LOOKALIKE, Change
 
@@ -51,6 +51,8 @@ def letter(request: ShownRequest) -> Letter:
         doubt, text = "it is too long for this message", _abridged(said.sentence, cautions, alarms)
     if alarms:
         doubt = "less would stand between the key and its misuse"
+    elif any(isinstance(each, OwnerChange) for each in effects):
+        doubt = "it changes who controls a Safe"
     elif not all(map(is_clear, effects)):
         doubt = "nobody can tell all that it does"
     return Letter(text, doubt)

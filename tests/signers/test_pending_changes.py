@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from signers.errors import Refusal
 from signers.store import store as store_module
 from signers.store.requests import ASK
 from tests.signers.builders import vault_policy
@@ -118,6 +119,34 @@ def test_r16_an_approved_role_change_restricts_the_old_main_group(make_world, or
     world.sync("a")
     assert kept(world, signature).code == ("" if signs else "pending_change")
     assert kept(world, sharing).code == "pending_change"
+
+
+@pytest.mark.slow
+def test_r16_a_group_that_is_retired_during_a_signature_sends_no_share(make_world) -> None:
+    world = make_world(*"abcde")
+    world.keygen("abc")
+    world.run(world.ask.share_to("signing", "de"))
+    change = world.ask.role_change("signing")
+    world.sync()
+    request = text_to_sign(world)
+    world.approve(request, "a", "b")
+    world.sync("a", "b")
+    for name in "bcde":
+        world.nodes[name].approve(kept(world, change, name))
+        world.nodes[name].deliver()
+    world.announce("a")
+    settle(world, request)
+    assert "source_retired" in logged(world)
+
+
+def test_r12_a_shorter_lifetime_binds_at_once(keyed: World, monkeypatch) -> None:
+    withheld(keyed, change_policy(keyed, request_lifetime=60_000), "a")
+    request = text_to_sign(keyed)
+    keyed.sync("a")
+    assert keyed.nodes["a"].check(kept(keyed, request)).voter
+    monkeypatch.setattr(store_module, "clock", lambda: request.intent.not_before + 60_000)
+    with pytest.raises(Refusal, match="the request has expired"):
+        keyed.nodes["a"].check(kept(keyed, request))
 
 
 def test_r12_only_the_holder_lifts_the_restriction_of_a_failed_change(paying: World, monkeypatch) -> None:
