@@ -65,9 +65,6 @@ class SignedRequest(Record):
     def check(self, fields: Fields) -> None:
         if not self.calls:
             raise WireError(fields.path("calls"), "must not be empty")
-        # One signed fee bump must not be applied twice.
-        if len({each.message for each in self.calls}) < len(self.calls):
-            raise WireError(fields.path("calls"), "has a call twice")
 
 
 @dataclass(frozen=True)
@@ -124,6 +121,9 @@ def _verify(signed: SignedRequest, intent: Intent) -> VerifiedRequest:
     path = _CREATE.fullmatch(first.path)
     if path is None or not all(_REPLACE.fullmatch(each.path) for each in calls[1:]):
         raise WireError("path", "is not the path that creates or replaces a request")
+    # A client signs each retry of a fee bump anew, and the path shows that they are all the same bump.
+    if len({each.path for each in calls}) < len(calls):
+        raise WireError("path", "replaces the same request twice")
     _same("vault_id", path[1].decode().lower(), intent.vault_id)
     _same("type", (first.body.text("type"), SIGN), (intent.type, intent.type))
     original = asked = _with_batch(intent, read_batch(first.body.take("sign")))

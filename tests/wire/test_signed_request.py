@@ -106,18 +106,27 @@ def test_other_calls_of_the_same_key_ask_for_nothing():
 
 def test_a_replacement_is_rebuilt_from_all_its_signed_calls():
     bump = CLIENT.call(REPLACE, {"external_id": "inv-17", "rise": 50}, NOW + 1)
-    cancel = CLIENT.call(REPLACE, {"external_id": "inv-17", "call_off": True}, NOW + 2)
+    cancel = CLIENT.call("/requests/20260102/replace", {"external_id": "inv-17", "call_off": True}, NOW + 2)
     bumped = replace(INTENT, sign=replacing_batch(INTENT, 50, call_off=False))
     cancelled = replace(INTENT, sign=replacing_batch(bumped, None, call_off=True))
     chains = [(INTENT, CREATED), (bumped, CREATED, bump), (cancelled, CREATED, bump, cancel)]
     assert len({verify(forwarded(*calls), asked).payments_hash for asked, *calls in chains}) == 1
     assert fault(forwarded(CREATED), bumped) == fault(forwarded(CREATED, bump), cancelled) == "sign"
     twice = replace(INTENT, sign=replacing_batch(bumped, 50, call_off=False))
-    assert fault(forwarded(CREATED, bump, bump), twice) == "signed_request.calls"
+    assert fault(forwarded(CREATED, bump, bump), twice) == "path"
     of_another_payment = CLIENT.call(REPLACE, {"external_id": "inv-18", "rise": 50}, NOW)
     assert fault(forwarded(CREATED, of_another_payment), bumped) == "external_id"
     by_a_stranger = ApiClient(2).call(REPLACE, {"external_id": "inv-17", "rise": 50}, NOW)
     assert fault(forwarded(CREATED, by_a_stranger), bumped) == "signature"
+
+
+def test_the_retries_of_one_fee_bump_do_not_add_up():
+    """A coordinator that answers 500 gets the same call again, with a new timestamp and signature."""
+    tries = [CLIENT.call(REPLACE, {"external_id": "inv-17", "rise": 50}, NOW + at) for at in range(2)]
+    once = replace(INTENT, sign=replacing_batch(INTENT, 50, call_off=False))
+    assert verify(forwarded(CREATED, tries[1]), once)
+    twice = replace(INTENT, sign=replacing_batch(once, 50, call_off=False))
+    assert fault(forwarded(CREATED, *tries), twice) == "path"
 
 
 def payments_hash(body, vault_id=INTENT.vault_id):
