@@ -18,6 +18,7 @@ HOUR_S = 3600.0
 _TRIES = 5
 _FIRST_PAUSE_S = 0.5
 _TOO_MANY, _SERVER_ERROR, _BAD_REQUEST = 429, 500, 400
+_IDEMPOTENCY_MISMATCH = 12009
 # How long the site is asked to hold a call back: less than proxies bear.
 _HELD_S = 20
 # From one look at a request to the next, where the site answers at once.
@@ -138,7 +139,13 @@ class Requests(Generic[R]):
     def make(self, vault_id: str, body: Mapping[str, Any], once: str = "", wait_s: int = 0) -> Steps[R]:
         path, once = f"/vaults/{vault_id}/requests", once or uuid.uuid4().hex
         # The signature does not cover the header, so nodes see the idempotency key only in the body.
-        body = {"external_id": once, **body}
+        named = {"external_id": once, **body}
+        try:
+            return self.made((yield from ask("POST", path, body=named, once=once, wait_s=wait_s)))
+        except ApiError as error:
+            if error.code != _IDEMPOTENCY_MISMATCH:
+                raise
+        # Release 0.2.0 of this client may have sent the same request with this key, without `external_id`.
         return self.made((yield from ask("POST", path, body=body, once=once, wait_s=wait_s)))
 
     def make_and_wait(self, vault_id: str, body: Mapping[str, Any], once: str, timeout: float) -> Steps[R]:

@@ -2,7 +2,8 @@
 
 import pytest
 
-from client import ApiError
+from client import ApiError, steps
+from client.payloads import sign_request
 from mpc.xpub import ExtendedPublicKey
 from tests.client.test_client import PAYMENT
 from tests.tss.nodes import SYSTEM
@@ -41,6 +42,17 @@ def test_every_kind_of_request_has_a_verified_requester(world):
     world.decide(first)
     original, bump = verified(world, first), verified(world, first.replace())
     assert (bump.external_id, bump.payments_hash) == ("inv-17", original.payments_hash)
+
+
+def test_an_idempotency_key_from_before_the_upgrade_of_the_client_returns_its_request(world):
+    client = world.client()
+    vault = client.vault("Treasury")
+    path, body = f"/vaults/{vault.id}/requests", sign_request({"evm": PAYMENT})
+    # The client of release 0.2.0 sent no external_id.
+    earlier = client.run(steps.ask("POST", path, body=body, once="inv-17"))
+    assert vault.sign(evm=PAYMENT, idempotency_key="inv-17").id == earlier["tss_request_id"]
+    with pytest.raises(ApiError, match="12009"):
+        vault.sign(evm=PAYMENT | {"nonce": 1}, idempotency_key="inv-17")
 
 
 @pytest.mark.paired
