@@ -11,6 +11,7 @@ from signers.checks.toml_file import texts
 from signers.errors import plain
 from signers.store.signed_requests import SignedRequestRecord
 from signers.store.store import Store
+from wire.approval import APPROVE
 from wire.fields import Fields, WireError
 from wire.intent import MAX_LIFETIME_MS, Intent
 from wire.record import Form
@@ -93,12 +94,23 @@ def requester_of(store: Store, digest: str) -> Requester:
     bound = store.signed_requests.binding(record)
     if bound is None and record.first_expired:
         return Requester(problem="it replaces a request that has expired, and that this node did not sign")
+    # A client signs each retry anew, so the coordinator can collect spare signed requests for one payment.
+    if bound is None and any(_is_vetoed(store, each) for each in store.signed_requests.repeats(record)):
+        return Requester(
+            problem="a holder rejected or withdrew the same payments under the same `external_id`; if they"
+            " are meant, ask with a new `external_id`"
+        )
     if bound is not None and bound.payments_hash != record.payments_hash:
         return Requester(
             problem=f"this node already signed other payments or nonces for the same `external_id`, in"
             f" request {bound.request_id}; check on the chain whether that request was paid"
         )
     return Requester(record.requester, record.external_id, "")
+
+
+def _is_vetoed(store: Store, digest: str) -> bool:
+    by_node = any(each.decision != APPROVE for each in store.requests.decisions(digest))
+    return by_node or any(each.decision != APPROVE for each in store.passkeys.good(digest))
 
 
 def bind_external_id(store: Store, intent: Intent) -> None:

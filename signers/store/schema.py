@@ -237,6 +237,7 @@ _OWN_KNOWLEDGE = (
 )
 # Browsers that are logged in to the node's page (signers.confirm.sessions).
 _PAGE_SESSIONS = "CREATE TABLE page_sessions (mac BLOB PRIMARY KEY, expires BIGINT NOT NULL)"
+_BY_EXTERNAL_ID = "CREATE INDEX signed_requests_by_external_id ON signed_requests (external_id)"
 STEPS = (
     Step("0.1.0", _RELEASED, only_adds=True),
     Step("0.2.0", (_HISTORY,), only_adds=True),
@@ -252,6 +253,7 @@ STEPS = (
     Step("0.3.0", _REQUEST_IDS, only_adds=True),
     Step("0.3.0", _OWN_KNOWLEDGE, only_adds=True),
     Step("0.3.0", (_PAGE_SESSIONS,), only_adds=True),
+    Step("0.3.0", (_BY_EXTERNAL_ID,), only_adds=True),
 )
 
 # Which steps a database has had. only_adds: 1 or 0, for programs that do not know the step.

@@ -56,6 +56,15 @@ class SignedRequests:
                 )
             return insert(self._database, "signed_requests", vars(record), once=True)
 
+    def repeats(self, record: SignedRequestRecord) -> list[str]:
+        """Return the digests of the other intents for the same requester, external id and payments."""
+        rows = self._database.rows(
+            """SELECT digest FROM signed_requests
+            WHERE external_id = ? AND requester = ? AND payments_hash = ? AND digest <> ?""",
+            (record.external_id, record.requester, record.payments_hash, record.digest),
+        )
+        return [digest for (digest,) in rows]
+
     def binding(self, record: SignedRequestRecord) -> Binding | None:
         source = "external_ids WHERE requester = ? AND external_id = ?"
         return next(iter(select(self._database, Binding, source, record.requester, record.external_id)), None)

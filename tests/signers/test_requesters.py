@@ -99,6 +99,18 @@ def test_r35_a_rejected_request_does_not_return_as_a_copy(vault):
     assert "already used for another intent" in refusal(vault, copy)
 
 
+@pytest.mark.parametrize("veto", ["reject", "withdraw"])
+def test_r35_a_vetoed_payment_does_not_return_as_a_retry_of_its_client(vault, veto):
+    """A coordinator that answers 500 gets the same call again, with a new timestamp and signature."""
+    first = asked(vault, FIRST)
+    vault.sync("a")
+    getattr(vault.nodes["a"], veto)(kept(vault, first), "not this one")
+    assert "a holder rejected or withdrew" in refusal(vault, asked(vault, FIRST))
+    corrected, renamed = asked(vault, SECOND), asked(vault, FIRST, external_id="inv-18")
+    vault.sync("a")
+    assert (code(vault, corrected), code(vault, renamed)) == ("", "")
+
+
 @pytest.mark.paired
 def test_r35_an_external_id_pays_once_across_restarts_and_fees_can_rise(vault):
     first = asked(vault, FIRST)
