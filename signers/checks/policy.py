@@ -123,6 +123,11 @@ class Rule(Signing, Limits):
             raise WireError(fields.path("action"), f'"{BY_PASSKEY}" is for Sign alone, with `to` and `most`')
         if self.texts_only and self.for_payments:
             raise WireError(fields.path("texts_only"), "excludes `to`, `most` and `per_day`: write two rules")
+        # A misspelt coin in `most` pays nothing, but in `fee` it would leave the higher default in force.
+        coins = {coin.lower(): coin for coin in DEFAULT_FEES}
+        for symbol in self.fee or ():
+            if (coin := coins.get(symbol.lower(), symbol)) != symbol:
+                raise WireError(f"{fields.path('fee')}.{symbol}", f"must be written {coin}")
 
     def gaps(self) -> dict[str, str]:
         """Return what version 3 does not accept in this rule: the entry, and the reason with its remedy."""

@@ -1,7 +1,7 @@
 """The node itself: making, enrolling and running it."""
 
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -9,6 +9,7 @@ import click
 
 from mpc.certificate import Certificate
 from signers import __version__
+from signers.checks.fees import DEFAULT_FEES
 from signers.checks.policy import AUTO, POLICY_FILE, Rule, load_policy
 from signers.cli.context import Context, pass_context
 from signers.coordinator.transport import check_url
@@ -19,6 +20,7 @@ from signers.store.identity import Fingerprint
 from signers.store.store import Store, clock
 from signers.vault.node import create_node
 from wire.book import Book
+from wire.intent import SIGN
 from wire.quorums import overlap_warning
 
 
@@ -127,6 +129,11 @@ def policy(context: Context) -> None:
             click.echo(f"  this node has no key of vault {vault}: is that its id?")
     if rules.passkey_alone:
         click.echo(f"A passkey of this holder is enough for: {', '.join(rules.passkey_alone)} (R10).")
+    if SIGN in rules.passkey_alone:
+        click.echo(
+            "  WARNING: a compromised coordinator can show one payment and have any other signed that an"
+            ' "ask" rule fits: remove Sign from `passkey_alone`, and write a rule with action = "passkey"'
+        )
     if rules.introductions:
         where = ", ".join(rules.introductions)
         click.echo(
@@ -135,10 +142,13 @@ def policy(context: Context) -> None:
     click.echo("Everything else is refused (default deny).")
 
 
-def _left_open(rule: Rule, books: Iterable[Book]) -> Iterator[str]:
+def _left_open(rule: Rule, books: Collection[Book]) -> Iterator[str]:
     """Yield what the rule leaves to a compromised coordinator."""
     for entry, gap in rule.gaps().items():
         yield f"`{entry}` {gap}"
+    fees = {*(rule.fee or ())}
+    for symbol in sorted(fees.difference(DEFAULT_FEES, *(book.coins(fees) for book in books))):
+        yield f"`fee` names {symbol}, but this node knows no chain with fees in {symbol}: check the symbol"
     if not rule.pays_unattended:
         return
     if rule.action == AUTO and rule.requesters is not None and rule.for_any_requester:

@@ -197,6 +197,7 @@ def test_version_3_refuses_what_version_2_leaves_open(entries, named):
     [
         (DAILY | {"requesters": ["payouts"]}, "rule[0].requesters[0]: must be"),
         (DAILY | {"texts_only": True}, "rule[0].texts_only: excludes"),
+        (DAILY | {"fee": {"eth": "0.001"}}, "rule[0].fee.eth: must be written ETH"),
         ({"types": ["Refresh"], "requesters": ["*"]}, "unknown entry, but for Sign"),
     ],
 )
@@ -236,6 +237,10 @@ def test_the_policy_command_says_what_is_left_open(vault):
     assert "WARNING" not in shown(AUTO)
     assert f"requested by API key {CLIENT.key}; 9 ETH in 24 hours; a fee of at most 0.03 ETH" in shown(AUTO)
     assert "can ask for anything" in shown(AUTO.replace(CLIENT.key.upper(), "*"))
+    assert "WARNING" not in shown(AUTO + 'fee = { ETH = "0.001" }\n')
+    assert "WARNING: `fee` names ETHER, but" in shown(AUTO + 'fee = { ETHER = "0.001" }\n')
+    assert "remove Sign from `passkey_alone`" in shown(f'passkey_alone = ["Sign"]\n{AUTO}')
+    assert "WARNING" not in shown(f'passkey_alone = ["Refresh"]\n{AUTO}')
     for version in (1, 2):
         said = shown(f'version = {version}\n{RULE}action = "auto"\n')
         assert all(
