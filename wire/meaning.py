@@ -264,11 +264,12 @@ def _export(documents: Documents) -> str:
 
 def _erase(documents: Documents) -> str:
     former = "the former " * (documents.manifest.role == "main")
-    hours = documents.policy.erase_grace / 3_600_000
+    seconds = documents.policy.erase_grace // 1000
+    count, unit = (seconds // 3600, "hour") if seconds and not seconds % 3600 else (seconds, "second")
     return (
         f"Erase all shares of {former}{documents.target} of {documents.vault}. The Main group first proves"
         f" that it can still use the key. The {documents.manifest.participants} nodes of the erased group"
-        f" then stop using their shares, and erase them {hours:.4g} hour{'s' * (hours != 1)} later."
+        f" then stop using their shares, and erase them {count} {unit}{'s' * (count != 1)} later."
     )
 
 

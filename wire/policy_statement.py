@@ -29,7 +29,8 @@ class KnownGroup(Record):
 @dataclass(frozen=True)
 class PolicyStatement(Signed):
     """policy_hash, main_group_id, main_since: as in the node's trust anchor; groups: every group that could
-    sign, so that the coordinator cannot hide a group from the node that counts the statements."""
+    sign, so that the coordinator cannot hide a group from the node that counts the statements; open_ceremony:
+    the node has taken part in making a share set, and does not know yet whether that set exists."""
 
     NAME, VERSION = "policy_statement", 1
 
@@ -39,6 +40,7 @@ class PolicyStatement(Signed):
     main_group_id: Id
     main_since: Time
     groups: Annotated[tuple[KnownGroup, ...], several(KnownGroup, MAX_GROUPS)]
+    open_ceremony: bool
     signature: Signature = b""
 
     @property

@@ -1,26 +1,42 @@
 """Counts policy statements: can any signing quorum still avoid the policy that this node enforces? (R12)
 
-Any t of a group's n holders can sign, so n - t + 1 of them must enforce the policy. Statements of service
-signers do not count, because the coordinator controls these nodes (R1).
+Any t of the n holders of a share set can sign, so n - t + 1 of them must enforce the policy. That also holds
+for the former holders of a group, until they know that their set was replaced. Statements of service signers
+do not count, because the coordinator controls these nodes (R1).
+
+A new share set is dealt by t holders of an earlier one, so one of those n - t + 1 took part. Its statement
+either lists the new set, or says that a ceremony is still open and then does not count.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from wire.manifest import Manifest
 from wire.meaning import short
 from wire.policy_statement import PolicyStatement
 
 
+class KnownSet(NamedTuple):
+    """A certified share set that can sign. group_id: "" if this node has never seen the set's roster."""
+
+    group_id: str
+    epoch: int
+    threshold: int
+    node_ids: frozenset[str]
+
+
 def gaps(
-    own: PolicyStatement, manifests: Mapping[str, Manifest], offered: Iterable[PolicyStatement]
+    own: PolicyStatement,
+    known: Iterable[KnownSet],
+    rosters: Sequence[Manifest],
+    offered: Iterable[PolicyStatement],
 ) -> list[str]:
     """Return why the policy is not in force yet, in words; nothing if it is.
 
-    manifests: by group id, the certified rosters of the sets that `own` lists; offered: not verified yet.
+    known: every set that this node has a certificate of; rosters: the certified ones that the coordinator
+    shows, one for each run of epochs with the same holders; offered: statements that are not verified yet.
     """
-    cards = {
-        card.node_id: card for each in manifests.values() for card in each.holders if card.kind != "service"
-    }
+    cards = {card.node_id: card for each in rosters for card in each.holders if card.kind != "service"}
     statements = {
         each.node_id: each
         for each in (*offered, own)
@@ -28,31 +44,37 @@ def gaps(
         and each.node_id in cards
         and each.verify(cards[each.node_id].signing_key)
     }
-    known = {each.group_id: each.epoch for each in own.groups}
-    hidden = {
+    newest = {each.group_id: each.epoch for each in own.groups}
+    hidden = {each.group_id for each in known if not any(_covers(roster, each) for roster in rosters)}
+    hidden |= {
         group.group_id
         for statement in statements.values()
         for group in statement.groups
-        if group.epoch > known.get(group.group_id, 0)
+        if group.epoch > newest.get(group.group_id, 0)
     }
-    found = []
-    for group_id in sorted({*known, *hidden}):
-        manifest = manifests.get(group_id)
-        if manifest is None or group_id in hidden:
-            found.append(f"the coordinator has not shown the current holders of group {short(group_id)}")
-            continue
-        needed = manifest.participants - manifest.threshold + 1
-        count = sum(_binds(statements.get(node_id), own, group_id) for node_id in manifest.node_ids)
+    names = (f"group {short(each)}" if each else "an earlier group" for each in sorted(hidden))
+    found = [f"the coordinator has not shown all holders of {name}" for name in names]
+    for roster in rosters:
+        needed = roster.participants - roster.threshold + 1
+        count = sum(_binds(statements.get(node_id), own, roster) for node_id in roster.node_ids)
         if count < needed:
-            found.append(
-                f"{count} of the {needed} required nodes of group {short(group_id)} have confirmed it"
-            )
+            former = f" in its former epoch {roster.epoch}" * (roster.epoch < newest.get(roster.group_id, 0))
+            group = f"group {short(roster.group_id)}{former}"
+            found.append(f"{count} of the {needed} required nodes of {group} have confirmed it")
     return found
 
 
-def _binds(statement: PolicyStatement | None, own: PolicyStatement, group_id: str) -> bool:
-    """Return whether the statement's node enforces the same state, or signs nothing in this group."""
-    if statement is None:
+def _covers(roster: Manifest, known: KnownSet) -> bool:
+    """Return whether statements that stop the roster's set from signing also stop the known set."""
+    same_holders = (roster.threshold, frozenset(roster.node_ids)) == (known.threshold, known.node_ids)
+    return same_holders and roster.epoch >= known.epoch and known.group_id in ("", roster.group_id)
+
+
+def _binds(statement: PolicyStatement | None, own: PolicyStatement, roster: Manifest) -> bool:
+    """Return whether the statement's node enforces the same state, or no longer uses the roster's set."""
+    if statement is None or statement.open_ceremony:
         return False
-    has_retired = any(each.group_id == group_id and each.retired for each in statement.groups)
-    return has_retired or statement.governance == own.governance
+    groups = (each for each in statement.groups if each.group_id == roster.group_id)
+    return statement.governance == own.governance or any(
+        each.epoch > roster.epoch or (each.retired and each.epoch == roster.epoch) for each in groups
+    )

@@ -2,10 +2,13 @@
 
 from mpc.certificate import Certificate
 from signers.checks.chain import Proofs
+from signers.coordinator.answers import DecreeDocuments
 from signers.errors import Refusal, utc
 from signers.store.store import Store
 from wire import erase
 from wire.anchor import Anchor
+from wire.canonical import CanonicalError
+from wire.fields import WireError
 from wire.intent import ERASE, ROLE_CHANGE, Intent
 
 _NOT_REMAINING = "bad_remaining_recovery"
@@ -41,6 +44,21 @@ def check_not_promoted(store: Store, intent: Intent, anchor: Anchor) -> None:
                 f"this node approved RoleChange {change.request_id}, which would make the group Main: request"
                 f" a new Erase after {utc(change.expires)}",
             )
+
+
+def promotes_erased_group(store: Store, change: DecreeDocuments) -> bool:
+    """Return whether this is a RoleChange whose target group this node has since agreed to erase.
+
+    A coordinator could withhold the RoleChange, have the group erased, and then retire Main as well.
+    """
+    try:
+        intent = Intent.parse(change.intent.encode())
+    except (CanonicalError, WireError):
+        return False
+    return intent.type == ROLE_CHANGE and any(
+        each.target.group_id == intent.target.group_id and each.not_before >= intent.not_before
+        for each in store.requests.approved_intents(intent.vault_id, ERASE, store.card().node_id)
+    )
 
 
 def check_remaining_recovery(store: Store, intent: Intent, proofs: Proofs) -> None:

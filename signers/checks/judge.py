@@ -170,7 +170,8 @@ class Checks:
     def apply_changes(self, vault_id: str, proofs: Proofs, changes: Iterable[DecreeDocuments]) -> None:
         """Verify and apply the governance changes that are new to this node. Raises Refusal."""
         keep = partial(self._store.history.keep, proved=True)
-        apply_decrees(self._store.anchors, self._known, self._peers, proofs, vault_id, changes, keep)
+        usable = (each for each in changes if not erase.promotes_erased_group(self._store, each))
+        apply_decrees(self._store.anchors, self._known, self._peers, proofs, vault_id, usable, keep)
 
     def check_not_ended(self, digest: str) -> None:
         """Refuse a request that the coordinator has closed in any state but Failed (R13)."""

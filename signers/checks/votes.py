@@ -126,10 +126,11 @@ def check_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy, approve
     for vote in votes(intent, manifest, policy):
         if not vote.won(approved):
             missing = [node_id for node_id in vote.node_ids if node_id not in approved]
+            detail = f"no approval of {', '.join(missing)} was presented" if missing else "there are no more"
             raise Refusal(
                 "missing_approval",
-                f"{vote.needed} {vote.side} holders must approve, {len(vote.counted(approved))} did; no"
-                f" approval of {', '.join(missing)} was presented",
+                f"{vote.needed} {vote.side} holders must approve, {len(vote.counted(approved))} did;"
+                f" {detail}",
             )
 
 

@@ -2,6 +2,7 @@
 
 import click
 
+from signers.checks import frozen
 from signers.cli.context import Context, pass_context
 from signers.errors import NodeError, plain
 from signers.vault import governance, standing
@@ -15,12 +16,14 @@ def changes() -> None:
 @changes.command("list")
 @pass_context
 def list_changes(context: Context) -> None:
-    """Show whether each vault's policy is in force, and the unverified changes. Needs no password."""
+    """Show if each vault's policy is in force, its freezes and unverified changes. Needs no password."""
     with context.store() as store:
         for anchor in (each.anchor for each in store.anchors.all()):
             click.echo(f"vault {anchor.vault_id}")
             click.echo(f"  policy {anchor.policy_hash.hex()[:16]}, Main group {anchor.main_group_id}")
             click.echo(f"    {governance.of_vault(store, anchor)}")
+            for freeze in store.freezes.standing(anchor.vault_id):
+                click.echo(f"  FROZEN: {frozen.in_words(freeze)}")
             for change in store.pending_changes.of_vault(anchor.vault_id):
                 click.echo(f"  {change.parsed_intent.type} {change.request_id}\n    {governance.PENDING}")
 

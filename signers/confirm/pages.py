@@ -97,7 +97,12 @@ class Pages:
         wanted = form.get("next", "/")
         is_right = hmac.compare_digest(form.get("code", "").strip().encode(), self.code.encode())
         if not is_right or (self._code_used and not self._kept):
-            return _closed(wanted, "That code is wrong or used: start the page anew.")
+            advice = (
+                "<code>confirm-page --code</code> prints the right one"
+                if self._kept
+                else "start the page again"
+            )
+            return _closed(wanted, f"That code is wrong or used: {advice}.")
         session, cookie = self._sessions.begin()
         self._code_used = True
         return session.scoped(to(wanted if _is_own(wanted) else "/", {"Set-Cookie": cookie}))

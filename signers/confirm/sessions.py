@@ -22,8 +22,9 @@ COOKIE = "quorate_confirm"
 SCRIPT = """
 const prefix = location.pathname.match(/^\\/session\\/[0-9a-f]{32}/)?.[0];
 const closed = document.querySelector('form[action="/open"]');
-if (prefix && !closed) localStorage.setItem("session", prefix);
-else if (prefix && prefix === localStorage.getItem("session")) localStorage.removeItem("session");
+const isOpen = prefix && document.querySelector("header a").pathname.startsWith(prefix);
+if (isOpen) localStorage.setItem("session", prefix);
+else if (closed && prefix && prefix === localStorage.getItem("session")) localStorage.removeItem("session");
 else if (closed?.dataset.resume && localStorage.getItem("session")) {
   location.replace(localStorage.getItem("session") + closed.dataset.resume);
 }

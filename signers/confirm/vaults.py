@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from getpass import getuser
 from urllib.parse import quote
 
+from signers.checks.frozen import in_words
 from signers.confirm.html import Forms, Response, page, page_changed, safe, section, shown_hash, to, words
 from signers.errors import NodeError, utc
 from signers.vault import governance
@@ -52,14 +53,15 @@ class Vaults:
     def _policy(self, anchor: Anchor) -> str:
         store = self._node.store
         parts = [f"<p>Its policy is {safe(governance.of_vault(store, anchor))}.</p>"]
+        parts += [
+            f'<p class="mind">{safe(in_words(each))}</p>' for each in store.freezes.standing(anchor.vault_id)
+        ]
         for change in store.pending_changes.of_vault(anchor.vault_id):
             name = f"{change.parsed_intent.type} {safe(change.request_id)}"
-            lift = self._forms.form(
-                "/lift", "<button>It failed: lift the restriction</button>", shown=change.digest
-            )
+            lift = self._forms.form("/lift", "<button>Lift the restriction</button>", shown=change.digest)
             parts.append(
                 f'<p class="mind">You approved {name}. It is {governance.PENDING}. Before you lift this'
-                f" restriction, ask the other holders whether the change really failed.</p>{lift}"
+                f" restriction, make sure with the other holders that the change failed.</p>{lift}"
             )
         return "".join(parts)
 

@@ -302,7 +302,7 @@ class News(Answer):
 
 @dataclass(frozen=True)
 class ShownGroup(Said):
-    """The roster of a group's latest share set."""
+    """The roster of a share set."""
 
     manifest: Annotated[str, text(max_length=_MAX_MANIFEST)]
     certificate_hash: Hash
@@ -316,8 +316,9 @@ def _statements(fields: Fields, name: str) -> tuple[PolicyStatement, ...]:
 class PolicyNews(Said):
     """The response to a policy statement.
 
-    decrees: the governance changes that the node lacks, the oldest first; groups: every group that can sign;
-    certificates: lead from both to the trust anchor; statements: of the other nodes.
+    decrees: the governance changes that the node lacks, the oldest first; groups: each group that can sign,
+    with its former holders; certificates: lead from both to the trust anchor; statements: of the other nodes;
+    erasures: completed Erase requests that precede one of the changes.
     """
 
     NAME = "answer"
@@ -326,6 +327,9 @@ class PolicyNews(Said):
     decrees: Annotated[tuple[DecreeDocuments, ...], several(DecreeDocuments, _MAX_DECREES)]
     groups: Annotated[tuple[ShownGroup, ...], several(ShownGroup, MAX_GROUPS)]
     statements: Annotated[tuple[PolicyStatement, ...], Form(_statements)]
+    erasures: Annotated[
+        tuple[ShownErasure, ...], replace(several(ShownErasure, _MAX_ITEMS), sparse=True)
+    ] = ()
 
 
 @dataclass(frozen=True)

@@ -208,6 +208,11 @@ class Anchors:
         sql = "SELECT DISTINCT group_id FROM certificates WHERE vault_id = ? AND group_id <> ''"
         return sorted(group_id for (group_id,) in self._database.rows(sql, (vault_id,)))
 
+    def sets(self, vault_id: str) -> list[tuple[bytes, str]]:
+        """Return the certificate hash and the group id, if known, of each certified set of the vault."""
+        rows = self._database.rows("SELECT hash, group_id FROM certificates WHERE vault_id = ?", (vault_id,))
+        return [(row[0], row[1]) for row in rows]
+
     def holders(self, vault_id: str, data_key: DataKey) -> set[str]:
         """Node ids of who holds a certified set of the vault, as far as this node knows."""
         newest = [(group_id, self.newest(group_id)) for group_id in self.groups(vault_id)]

@@ -8,6 +8,7 @@ from signers.store.requests import RequestRecord
 from signers.store.rows import insert, select
 from wire.effects.effect import NETWORK, Pay
 from wire.intent import MAX_LIFETIME_MS, Intent
+from wire.payloads import Reading
 
 # An approval can be used for at most this long.
 RECENT_MS = MAX_LIFETIME_MS
@@ -45,13 +46,16 @@ class ApprovedPayments:
 
 
 def _keys(intent: Intent) -> set[str]:
-    """Return a hash for each payment. Fees are left out, because they differ between two attempts."""
-    effects = (effect for reading in intent.readings for effect in reading.effects)
+    return {key for reading in intent.readings for key in payment_keys(intent, reading)}
+
+
+def payment_keys(intent: Intent, reading: Reading) -> set[str]:
+    """Return a hash for each payment of a transaction. Fees differ between attempts, and are left out."""
     return {
         tagged_hash(
             "quorate/approved-payment/v1",
             *(str(part).encode() for part in (intent.vault_id, *astuple(each.asset), each.amount, each.to)),
         ).hex()
-        for each in effects
+        for each in reading.effects
         if isinstance(each, Pay) and each.to != NETWORK
     }

@@ -6,18 +6,28 @@ from signers.store.database import Database
 from signers.store.rows import insert, select
 from wire.intent import MAX_LIFETIME_MS
 
-# A compromised coordinator must not fill the disk.
-_MAX_KEPT = 500
+# The kinds, by what causes a notice: something that holders signed, a valid request that replaces holders, a
+# payment that a rule approved twice, and a request that this node refuses.
+EVENT, TAKEOVER, DUPLICATE, REFUSED = "event", "takeover", "duplicate", "refused"
+# The coordinator can cause all kinds but the first at will. Each has an hourly budget and a queue of its own,
+# so that a flood of one kind delays no other. The most urgent kind comes first.
+_PER_HOUR = {EVENT: 20, TAKEOVER: 10, DUPLICATE: 2, REFUSED: 2}
+_MAX_KEPT = 200
+_HOUR_MS = 3600 * 1000
 
 
 @dataclass(frozen=True)
 class Notice:
-    """key: names the event, so that it is sent once; the `letters` table tracks its delivery by this key.
-    time: when it was queued, in Unix milliseconds."""
+    """key: the kind, a space and the name of the event, which is sent once; the `letters` table tracks the
+    delivery by this key. time: when it was queued, in Unix milliseconds."""
 
     key: str
     text: str
     time: int
+
+    @property
+    def kind(self) -> str:
+        return self.key.partition(" ")[0]
 
 
 class Notices:
@@ -26,18 +36,31 @@ class Notices:
     def __init__(self, database: Database) -> None:
         self._database = database
 
+    def has(self, key: str) -> bool:
+        return bool(self._database.rows("SELECT 1 FROM notices WHERE key = ?", (key,)))
+
     def add(self, notice: Notice) -> bool:
         """Queue a notice. Return False if its event was queued before."""
-        if self._database.rows("SELECT 1 FROM notices WHERE key = ?", (notice.key,)):
+        if self.has(notice.key):
             return False
         insert(self._database, "notices", vars(notice), once=True)
-        sql = "DELETE FROM notices WHERE key NOT IN (SELECT key FROM notices ORDER BY time DESC LIMIT ?)"
-        self._database.execute(sql, (_MAX_KEPT,))
+        sql = """DELETE FROM notices WHERE key LIKE ?
+            AND key NOT IN (SELECT key FROM notices WHERE key LIKE ? ORDER BY time DESC LIMIT ?)"""
+        self._database.execute(sql, (f"{notice.kind} %", f"{notice.kind} %", _MAX_KEPT))
         return True
 
     def next_due(self, now: int) -> Notice | None:
-        """Return the oldest notice that is not sent yet and does not wait for a retry."""
+        """Return the newest due notice of the most urgent kind that has budget left."""
         source = """notices WHERE time > ? AND NOT EXISTS (SELECT 1 FROM letters
-            WHERE letters.digest = notices.key AND (sent_at > 0 OR due_at > ?)) ORDER BY time LIMIT 1"""
+            WHERE letters.digest = notices.key AND (sent_at > 0 OR due_at > ?)) ORDER BY time DESC"""
         # A holder who sets up a channel later is not told of requests that have long expired.
-        return next(iter(select(self._database, Notice, source, now - MAX_LIFETIME_MS, now)), None)
+        unsent = select(self._database, Notice, source, now - MAX_LIFETIME_MS, now)
+        for kind, budget in _PER_HOUR.items():
+            notice = next((each for each in unsent if each.kind == kind), None)
+            if notice is not None and self._sent_since(kind, now - _HOUR_MS) < budget:
+                return notice
+        return None
+
+    def _sent_since(self, kind: str, time: int) -> int:
+        sql = "SELECT COUNT(*) FROM letters WHERE sent_at > ? AND digest LIKE ?"
+        return int(self._database.rows(sql, (time, f"{kind} %"))[0][0])

@@ -49,8 +49,9 @@ class Letters:
         return next(iter(select(self._database, RequestRecord, source, ASK, OPEN, PEER, RULE, now)), None)
 
     def sent_since(self, time: int) -> int:
-        """How many have gone out."""
-        return int(self._database.rows("SELECT COUNT(*) FROM letters WHERE sent_at > ?", (time,))[0][0])
+        """Return how many notifications about waiting requests were sent. Notices have their own budgets."""
+        sql = "SELECT COUNT(*) FROM letters WHERE sent_at > ? AND digest NOT LIKE ?"
+        return int(self._database.rows(sql, (time, "% %"))[0][0])
 
     def sent(self, digest: str, time: int) -> None:
         self._begin(digest)

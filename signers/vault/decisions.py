@@ -30,7 +30,7 @@ from signers.store.requests import (
 )
 from signers.store.store import Store
 from signers.store.unsent import REFUSAL
-from signers.vault import notices, standing
+from signers.vault import duplicates, notices, standing
 from signers.vault.describe import describe
 from signers.vault.introducing import Introducing
 from signers.vault.runner import Runner
@@ -89,6 +89,9 @@ class Decisions:
             self.refuse(record.digest, refusal)
             return False
         if not checked.voter or not checked.by_passkey:
+            return False
+        # The coordinator's page does not show this node's warning, so the holder has to come here.
+        if duplicates.warnings(self._store, checked.intent):
             return False
         self._approve(checked, PASSKEY)
         return True
@@ -233,13 +236,14 @@ class Decisions:
                 self._introducing.consider(documents)
             if approves:
                 self._approve(checked, RULE)
+                notices.approved_by_rule(self._store, checked.intent)
             if verdict == NOTICE:
                 self._notify(digest)
                 intent = checked.intent
                 self._store.log(
                     f"{intent.type.lower()}_notice",
-                    f"request {digest}: a {intent.type} of vault {intent.vault_id} leaves this node without a"
-                    " vote; if you do not agree, tell the other holders at once (R17)",
+                    f"request {digest}: the {intent.type} of vault {intent.vault_id} leaves this node without"
+                    " a vote; if you do not agree, tell the other holders at once (R17)",
                 )
         log.info(
             "event=request request=%s type=%s digest=%s verdict=%s",

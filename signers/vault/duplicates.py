@@ -4,12 +4,16 @@ The coordinator can keep a signature and report a failure, or report a cancellat
 then ask for the same payment with another nonce. Both transactions would be valid.
 """
 
+from collections import defaultdict
+
 from signers.errors import plain, utc
+from signers.store.approved_payments import payment_keys
 from signers.store.requests import OPEN, RequestRecord
 from signers.store.store import Store, clock
 from wire.approval import APPROVE
 from wire.intent import Intent
-from wire.slots import slots, slots_of
+from wire.payloads import Reading
+from wire.slots import slots_of
 
 _MAX_WARNINGS = 3
 # Fee bumps of the request itself are among the candidates, and must not crowd out a real duplicate.
@@ -32,7 +36,7 @@ def warnings(store: Store, intent: Intent) -> list[str]:
 
 def _warning(store: Store, intent: Intent, record: RequestRecord, now: int) -> str:
     other = Intent.parse(record.intent.encode())
-    if _same_transactions(intent, other):
+    if not _repeats_a_payment(intent, other):
         return ""
     own = store.requests.own_decision(record.digest, store.card().node_id)
     if record.attempt:
@@ -44,15 +48,22 @@ def _warning(store: Store, intent: Intent, record: RequestRecord, now: int) -> s
     reported = "" if record.state == OPEN else f" The coordinator reports it as {plain(record.state)}."
     return (
         f"POSSIBLE DOUBLE PAYMENT: request {other.request_id} has an equal payment in another transaction,"
-        f" and {fact}.{reported} Both transactions can be executed: check the chain before you approve."
+        f" and {fact}.{reported} Both transactions can be executed: check on the chain whether it was paid."
     )
 
 
-def _same_transactions(intent: Intent, other: Intent) -> bool:
-    """Return whether each transaction of `intent` is one of `other`, or replaces one, as a fee bump does."""
-    taken = slots(other).keys()
-    signed = {item for reading in other.readings for item in reading.items}
-    return all(
-        signed.issuperset(reading.items) or taken & slots_of(intent, reading).keys()
+def _repeats_a_payment(intent: Intent, other: Intent) -> bool:
+    """Return whether `intent` has a payment of `other` in a transaction that can be executed beside it."""
+    earlier: defaultdict[str, list[Reading]] = defaultdict(list)
+    for reading in other.readings:
+        for key in payment_keys(other, reading):
+            earlier[key].append(reading)
+
+    def replaces(new: Reading, old: Reading) -> bool:
+        return new.items == old.items or bool(slots_of(intent, new).keys() & slots_of(other, old).keys())
+
+    return any(
+        earlier[key] and not any(replaces(reading, each) for each in earlier[key])
         for reading in intent.readings
+        for key in payment_keys(intent, reading)
     )

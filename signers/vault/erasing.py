@@ -31,6 +31,8 @@ class Erasing:
 
     def _take(self, shown: ShownErasure) -> bool:
         digest = shown.documents.digest
+        if self._store.history.get([digest]):
+            return False
         try:
             with contained():
                 checked = self._checks.erasure(shown)

@@ -51,6 +51,9 @@ def letter(request: ShownRequest) -> Letter:
         doubt, text = "it is too long for this message", _abridged(said.sentence, cautions, alarms)
     if alarms:
         doubt = "less would stand between the key and its misuse"
+    elif request.warnings:
+        # The warning may be newer than the notification that had the code.
+        doubt = "it may be a double payment"
     elif any(isinstance(each, OwnerChange) for each in effects):
         doubt = "it changes who controls a Safe"
     elif not all(map(is_clear, effects)):

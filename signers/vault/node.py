@@ -84,8 +84,8 @@ class Node:
         self.starting = Starting(store, self.checks, self.decisions, self.runner, self.signing)
         self.following = Following(store, self.checks, self.decisions, self.identity.node_id)
         self.telling = Telling(store, self.identity, data_key, self.decisions)
-        self.policy_sync = PolicySync(store, self.identity, data_key, self.checks)
         self.erasing = Erasing(store, self.checks, self.runner, self.signing)
+        self.policy_sync = PolicySync(store, self.identity, data_key, self.checks, self.erasing)
         self.handing_back = HandingBack(store)
         self.policy_path = state_dir / POLICY_FILE
         self._policy: Policy | None = None
@@ -236,6 +236,8 @@ class Node:
             return False
         said = frozen.in_words(freeze)
         self.store.log("frozen", said)
+        if freeze.card.node_id != self.identity.node_id:
+            notices.vault_frozen(self.store, freeze)
         log.warning("event=frozen vault=%s detail=%s", freeze.vault_id, said)
         return True
 

@@ -1,15 +1,23 @@
 """Events that a holder has to hear of although no approval is asked for: they are logged and queued here."""
 
+from signers.checks import frozen
 from signers.checks.judge import DELAYED
+from signers.checks.requesters import requester_of
+from signers.checks.roster import UNPINNED
 from signers.errors import utc
-from signers.store.notices import Notice
+from signers.store.notices import DUPLICATE, EVENT, REFUSED, TAKEOVER, Notice
 from signers.store.pending_changes import PendingChange
 from signers.store.requests import NOTICE, RequestRecord
 from signers.store.store import Store
-from signers.vault import standing
+from signers.vault import duplicates, standing
 from signers.vault.letter import MAX_NOTIFICATION_BYTES, shortened
+from wire.freeze import Freeze
 from wire.intent import Intent
 from wire.policy import VaultPolicy
+
+# The setting that holds the sealed address of the holder's notification channel.
+CHANNEL = "channel"
+_HOUR_MS = 3600 * 1000
 
 
 def takeover(store: Store, record: RequestRecord) -> None:
@@ -22,10 +30,31 @@ def takeover(store: Store, record: RequestRecord) -> None:
             f"Your node {later}. If you did not expect it, run `reject {record.digest[:16]}` on your node and"
             " call the other holders."
         )
-    end = f"\n\nRequest {record.request_id}. {advice}"
+    end = f"\n\n{Intent.parse(record.intent.encode()).type} request {record.request_id}. {advice}"
     description = standing.in_short(store, record)
     text = shortened(description, MAX_NOTIFICATION_BYTES - len(end.encode())) + end
-    store.notices.add(Notice(f"takeover {record.digest}", text, store.now()))
+    # A request that was first shown with wrong documents gets a second notice when it turns out to be valid.
+    kind = TAKEOVER if record.code in ("", DELAYED, UNPINNED) else REFUSED
+    store.notices.add(Notice(f"{kind} {record.digest}", text, store.now()))
+
+
+def approved_by_rule(store: Store, intent: Intent) -> None:
+    """Tell the holder if a rule has approved a possible double payment, at most once an hour for a vault."""
+    if not store.setting(CHANNEL):
+        return
+    key = f"{DUPLICATE} {intent.vault_id} {store.now() // _HOUR_MS}"
+    # An API client that signed two external ids means two payments.
+    if store.notices.has(key) or requester_of(store, intent.digest().hex()).api_key:
+        return
+    if found := duplicates.warnings(store, intent):
+        text = f"Your rule has approved request {intent.request_id} of vault {intent.vault_id}.\n{found[0]}"
+        store.notices.add(Notice(key, text, store.now()))
+
+
+def vault_frozen(store: Store, freeze: Freeze) -> None:
+    """Tell the holder that a holder has frozen a vault."""
+    text = f"{frozen.in_words(freeze)} Your node signs nothing for it until a PolicyChange lifts the freeze."
+    store.notices.add(Notice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.now()))
 
 
 def change_not_verified(store: Store, change: PendingChange, reason: str) -> None:
@@ -36,7 +65,7 @@ def change_not_verified(store: Store, change: PendingChange, reason: str) -> Non
         " holders whether they approved it. If it really failed, or you no longer want it, run"
         f" `changes lift {change.request_id}` on your node."
     )
-    if store.notices.add(Notice(f"unverified {change.digest}", text, store.now())):
+    if store.notices.add(Notice(f"{EVENT} unverified {change.digest}", text, store.now())):
         store.log("change_not_verified", text)
 
 
@@ -48,7 +77,7 @@ def group_erased(store: Store, intent: Intent, policy: VaultPolicy) -> None:
         f" {utc(store.now() + policy.erase_grace)}. Confirm this with a holder of the Main group, then"
         " destroy the backups that contain these shares."
     )
-    store.notices.add(Notice(f"erase {intent.digest().hex()}", text, store.now()))
+    store.notices.add(Notice(f"{EVENT} erase {intent.digest().hex()}", text, store.now()))
     store.log("group_retired", text)
 
 

@@ -12,14 +12,17 @@ from contextlib import suppress
 
 from signers.checks import Checks, enforcement
 from signers.checks.chain import Proofs, read_certificates
-from signers.coordinator.answers import PolicyNews, ShownGroup
+from signers.checks.enforcement import KnownSet
+from signers.coordinator.answers import ShownGroup
 from signers.coordinator.transport import Transport
 from signers.errors import NodeError, Refusal, contained, plain
+from signers.store.anchors import holders_of
 from signers.store.database import TakenOver
 from signers.store.identity import Identity
 from signers.store.policy_status import PolicyStatus
 from signers.store.sealing import DataKey
 from signers.store.store import Store
+from signers.vault.erasing import Erasing
 from wire.anchor import Anchor
 from wire.manifest import Manifest
 from wire.policy_statement import KnownGroup, PolicyStatement
@@ -35,12 +38,19 @@ _VAULTS_PER_TURN = 4
 class PolicySync:
     """The policy statements of one unlocked node."""
 
-    def __init__(self, store: Store, identity: Identity, data_key: DataKey, checks: Checks) -> None:
+    def __init__(
+        self, store: Store, identity: Identity, data_key: DataKey, checks: Checks, erasing: Erasing
+    ) -> None:
         self._store = store
         self._identity = identity
         self._data_key = data_key
         self._checks = checks
+        self._erasing = erasing
         self._due: dict[str, None] = {}
+        # Vaults whose last statement has an open ceremony: the ceremony may end without a new certificate.
+        self._unsettled: set[str] = set()
+        # By certificate hash, because a vault that is refreshed daily has thousands.
+        self._sets: dict[bytes, KnownSet | None] = {}
         self._started = False
         self._paused_until = 0.0
 
@@ -73,7 +83,7 @@ class PolicySync:
 
     def _collect(self, announced: Iterable[str]) -> None:
         store, announced = self._store, set(announced)
-        candidates, store.anchors.changed = store.anchors.changed | announced, set()
+        candidates, store.anchors.changed = store.anchors.changed | announced | self._unsettled, set()
         if not self._started:
             candidates |= {each.anchor.vault_id for each in store.anchors.all()}
         for vault_id in sorted(candidates - self._due.keys()):
@@ -96,26 +106,35 @@ class PolicySync:
         sent = self._statement(anchor)
         news = transport.policies(sent)
         proofs = Proofs(self._store.anchors, self._data_key, anchor, read_certificates(news.certificates))
-        # The changes come first: a node refuses a change that an older set of the Main group decided.
+        # An Erase is verified against the policy of its time.
+        self._erasing.take(news.erasures)
+        # The changes come before the rosters: a node refuses a change that an older set of Main decided.
         self._checks.apply_changes(vault_id, proofs, news.decrees)
-        manifests = self._rosters(anchor, proofs, news)
+        rosters = [self._certified(anchor, proofs, each) for each in news.groups]
         own = self._statement(self._anchor(vault_id))
+        self._unsettled = self._unsettled - {vault_id} | ({vault_id} if own.open_ceremony else set())
         if own == sent:
-            gaps = enforcement.gaps(own, manifests, news.statements)
+            gaps = enforcement.gaps(own, self._known_sets(vault_id), rosters, news.statements)
             self._store.policy_status.save(PolicyStatus(own, tuple(gaps)))
         else:
             self._due[vault_id] = None
         return own.governance != sent.governance
 
-    def _rosters(self, anchor: Anchor, proofs: Proofs, news: PolicyNews) -> dict[str, Manifest]:
-        """Return by group id the shown rosters that belong to the latest set that this node knows."""
-        found = {}
-        for shown in news.groups:
-            manifest = self._certified(anchor, proofs, shown)
-            newest = self._store.anchors.newest(manifest.group_id)
-            if newest is not None and newest.certificate_hash == shown.certificate_hash:
-                found[manifest.group_id] = manifest
+    def _known_sets(self, vault_id: str) -> list[KnownSet]:
+        """Return every certified set of the vault that can sign."""
+        found = []
+        for certificate_hash, group_id in self._store.anchors.sets(vault_id):
+            if certificate_hash not in self._sets:
+                self._sets[certificate_hash] = self._read_set(certificate_hash)
+            if known := self._sets[certificate_hash]:
+                found.append(known._replace(group_id=group_id))
         return found
+
+    def _read_set(self, certificate_hash: bytes) -> KnownSet | None:
+        certificate = self._store.anchors.certificate(certificate_hash, self._data_key)
+        if certificate is None or (context := certificate.statement.context).role == "recovery":
+            return None
+        return KnownSet("", context.epoch, context.threshold, frozenset(holders_of(certificate)))
 
     def _certified(self, anchor: Anchor, proofs: Proofs, shown: ShownGroup) -> Manifest:
         manifest = Manifest.parse(shown.manifest.encode())
@@ -149,4 +168,8 @@ class PolicySync:
             main_group_id=anchor.main_group_id,
             main_since=anchor.main_since,
             groups=tuple(groups),
+            open_ceremony=any(
+                each.vault_id == vault_id and not self._store.statements.abandoned_by(each.session_id)
+                for each in self._store.sessions.going_on()
+            ),
         ).signed_by(self._identity.sign)

@@ -79,9 +79,11 @@ def in_a_line(store: Store, record: RequestRecord) -> str:
             if not waits(store, record):
                 change = governance.of_request(store, record)
                 return f"{said}; the change is {change}" if change else said
-            read = Intent.parse(record.intent.encode()).readings
+            intent = Intent.parse(record.intent.encode())
+            if intent.sign is None:
+                return f"{said}: {intent.type}"
             book = VaultPolicy.parse(record.policy.encode()).book
-            return f"{said}: {summary((each.effects for each in read), book)}" if read else said
+            return f"{said}: {summary((each.effects for each in intent.readings), book)}"
     except Refusal:
         return f"{said}: {_UNREADABLE}."
 

@@ -25,12 +25,11 @@ from signers.store.told import MAX_TRIES
 from signers.vault import channel, standing
 from signers.vault.decisions import Decisions
 from signers.vault.letter import MAX_NOTIFICATION_BYTES, Letter, letter, shortened
+from signers.vault.notices import CHANNEL
 from wire.approval import APPROVE
 
 log = logging.getLogger("quorate.node")
 
-# Setting: where the holder is written to, sealed, in hex.
-_CHANNEL = "channel"
 _CODE_TAG = "quorate/holder-code/v1"
 _DIGITS = 6
 _HOUR_MS = 3600 * 1000
@@ -54,13 +53,13 @@ class Telling:
     @property
     def address(self) -> str:
         """Where the holder is written to, "" for nowhere. Raises NodeError as DataKey.open."""
-        sealed = self._store.setting(_CHANNEL)
+        sealed = self._store.setting(CHANNEL)
         return self._data_key.open(self._place, bytes.fromhex(sealed)).decode() if sealed else ""
 
     @address.setter
     def address(self, address: str) -> None:
         sealed = self._data_key.seal(self._place, address.encode()).hex() if address else ""
-        self._store.set_setting(_CHANNEL, sealed)
+        self._store.set_setting(CHANNEL, sealed)
 
     @property
     def _place(self) -> Place:
@@ -88,7 +87,9 @@ class Telling:
             return
         now = self._store.now()
         due = self._store.notices.next_due(now) or self._store.letters.next_due(now)
-        if due is None or self._store.letters.sent_since(now - _HOUR_MS) >= _MAX_PER_HOUR:
+        if isinstance(due, RequestRecord) and self._store.letters.sent_since(now - _HOUR_MS) >= _MAX_PER_HOUR:
+            return
+        if due is None:
             return
         key = due.key if isinstance(due, Notice) else due.digest
         try:

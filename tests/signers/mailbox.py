@@ -25,7 +25,7 @@ from wire.ballot import complete, holder_cards
 from wire.canonical import canonical_bytes, parse_json
 from wire.electorate import voters, votes
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
-from wire.intent import POLICY_CHANGE, RECOVERY, ROLE_CHANGE, Intent
+from wire.intent import POLICY_CHANGE, RECOVERY, REFRESH, ROLE_CHANGE, Intent
 from wire.introduction import Introduction
 from wire.manifest import Manifest
 from wire.passkey import PasskeyApproval
@@ -190,6 +190,8 @@ class Mailbox:
     def __init__(self) -> None:
         self.requests: list[Request] = []
         self.groups: dict[str, Group] = {}
+        # The last set of a group before each change of its holders.
+        self.former: list[Group] = []
         # All final certificates, the oldest first, and what later documents show as decrees.
         self.certificates: list[bytes] = []
         self.decrees: list[dict[str, Any]] = []
@@ -206,7 +208,7 @@ class Mailbox:
 
     def copied(self) -> "Mailbox":
         # Certificates never change, and their points belong to a C library that cannot copy them.
-        kept = {id(group.certificate): group.certificate for group in self.groups.values()}
+        kept = {id(group.certificate): group.certificate for group in (*self.former, *self.groups.values())}
         return copy.deepcopy(self, kept)
 
     def add(self, request: Request) -> Request:
@@ -342,6 +344,7 @@ class Mailbox:
         if certificate is not None:
             self.certificates.append(certificate.encode())
             group = self.groups.get(manifest.group_id)
+            self.former += [group] if group and intent.type != REFRESH else []
             members = set(manifest.node_ids) | (group.members if group else set())
             self.groups[manifest.group_id] = Group(manifest, certificate, members)
         if moves_main or intent.type in (ROLE_CHANGE, POLICY_CHANGE):
@@ -388,7 +391,7 @@ class Mailbox:
     def policies(self, statement: PolicyStatement) -> PolicyNews:
         """Keep a node's policy statement. Nodes call by themselves; `World.announce` gives them a reason."""
         self.policy_statements[statement.node_id] = statement
-        groups = [each for each in self.groups.values() if each.manifest.role != "recovery"]
+        groups = [each for each in (*self.former, *self.groups.values()) if each.manifest.role != "recovery"]
         news = {
             "certificates": [b64encode(each).decode() for each in self.certificates],
             "decrees": list(self.decrees),

@@ -3,9 +3,12 @@
 import pytest
 
 from signers.vault import duplicates, standing
+from tests.accounts.authenticator import Authenticator
 from tests.signers.mailbox import SUCCEEDED, Request
-from tests.signers.test_passkeys import kept
+from tests.signers.notifications import Phone
+from tests.signers.test_passkeys import kept, own, vote
 from tests.signers.test_signing import sign
+from tests.signers.test_telling import give
 from tests.signers.world import DAY, World, now_ms
 from tests.wire.payments import PAYEE, transaction
 from wire.batch import Batch, BatchItem
@@ -55,3 +58,46 @@ def test_an_equal_payment_whose_signature_the_coordinator_may_have_kept(keyed: W
     for days, warned in ((6, True), (8, False)):
         monkeypatch.setattr(duplicates, "clock", lambda days=days: now_ms() + days * DAY)
         assert is_warned(keyed, again) == warned
+
+
+def test_a_batch_does_not_pass_a_second_payment_off_as_a_fee_bump(keyed: World) -> None:
+    def batch(*payments: tuple[int, int], data: bytes = b"") -> Request:
+        items = (BatchItem(transaction(PAYEE, data, value, nonce=nonce), (0, 1)) for nonce, value in payments)
+        return keyed.ask.sign(Batch("ecdsa", "keccak256", tuple(items)))
+
+    keyed.approve(batch((1, 10**18), (2, 1), (3, 1)), "a")
+    assert is_warned(keyed, pay(keyed, 2))
+    assert not is_warned(keyed, batch((1, 10**18), (2, 1), (3, 1)))
+
+
+def write_rule(world: World, action: str) -> None:
+    rule = f'types = ["Sign"]\nvaults = ["*"]\nto = ["*"]\nmost = {{ ETH = "2" }}\naction = "{action}"'
+    (world.state("a") / "policy.toml").write_text(f"version = 2\n[[rule]]\n{rule}")
+
+
+@pytest.mark.parametrize("action", ["ask", "passkey"])
+def test_a_phone_does_not_approve_a_double_payment(keyed: World, monkeypatch, action: str) -> None:
+    node, device, phone = keyed.nodes["a"], Authenticator(), Phone(keyed, monkeypatch)
+    node.add_passkey(device.credential("blue key"))
+    write_rule(keyed, action)
+    first, second = pay(keyed, 1), pay(keyed, 2)
+    # Both codes arrive before either request is approved, so neither notification has a warning.
+    assert ["Code " in each for each in phone.news()] == [True, True]
+    for request in (first, second):
+        keyed.mailbox.vote(request, vote(keyed, request, device))
+        keyed.sync("a")
+        give(keyed, request, node.telling.code(request.intent.digest()))
+    keyed.sync("a")
+    assert (own(keyed, first) is None, own(keyed, second) is None) == (False, True)
+    assert "it may be a double payment" in second.refusals[keyed.node_id("a")][1]
+
+
+def test_the_holder_hears_of_a_double_payment_that_a_rule_approved(keyed: World, monkeypatch) -> None:
+    phone = Phone(keyed, monkeypatch)
+    write_rule(keyed, "auto")
+    pay(keyed, 1)
+    assert phone.news() == []
+    second = pay(keyed, 2)
+    (notice,) = phone.news()
+    assert f"Your rule has approved request {second.intent.request_id}" in notice
+    assert WARNING in notice

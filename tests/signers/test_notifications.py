@@ -1,18 +1,20 @@
 """What a node tells its holder unasked, and that no request can stop it from doing so (R17, R33)."""
 
+from dataclasses import replace
+
 import pytest
 
 from signers.errors import NodeError
 from signers.vault import channel, describe, standing
 from signers.vault.letter import MAX_NOTIFICATION_BYTES
 from tests.accounts.authenticator import Authenticator
-from tests.signers.mailbox import SUCCEEDED
+from tests.signers.mailbox import OPEN, SUCCEEDED
 from tests.signers.notifications import Phone
 from tests.signers.test_passkeys import kept
 from tests.signers.test_signing import sign
 from tests.signers.test_telling import text_to_sign
-from tests.signers.test_weaker_protection import change_policy
-from tests.signers.world import ASK_POLICY, World
+from tests.signers.test_weaker_protection import change_policy, freeze
+from tests.signers.world import ASK_POLICY, VAULT, World
 from tests.wire.payments import USDC, call, transaction
 from wire import intent as intent_module
 from wire.addresses import evm_address
@@ -32,10 +34,44 @@ def test_r17_the_old_main_group_hears_of_a_recovery_when_its_delay_begins(make_w
         phone = Phone(world, monkeypatch, name)
         (notice,) = phone.news()
         assert "1 lost node is replaced for ever" in notice
-        assert f"Request {request.intent.request_id}" in notice
+        assert f"Recovery request {request.intent.request_id}" in notice
         assert advice in notice
         world.restart(name)
         assert phone.news() == []
+
+
+@pytest.mark.slow
+def test_r17_invalid_recoveries_silence_no_other_notice(make_world, monkeypatch) -> None:
+    world = make_world(*"abfg")
+    world.keygen("ab")
+    world.run(world.ask.share_to("spare", "fg", role="recovery"))
+    world.approve(change := change_policy(world, erase_grace=1), "a")
+    phone = Phone(world, monkeypatch)
+    real = world.ask.recovery_into("new-main", "fg", source="spare")
+    real.policy, policy = replace(real.policy, erase_grace=2), real.policy
+    assert ["Your node refuses it" in each for each in phone.news()] == [True]
+    for _ in range(21):
+        world.ask.recovery_into("new-main", "fg", source="spare", protocol="junk/1")
+    assert len(phone.news()) == 1
+    # The node forgets the request, and is shown it again with the right documents.
+    real.state = "AwaitingApproval"
+    world.sync("a")
+    real.state, real.policy, change.state = OPEN, policy, "Rejected"
+    text_to_sign(world)
+    texts = " ".join(phone.news())
+    for expected in ("You have no vote", "reports it as Rejected", "Invoice 17"):
+        assert expected in texts
+
+
+def test_the_holder_hears_of_a_freeze(keyed: World, monkeypatch) -> None:
+    freeze(keyed, "b")
+    (signed,) = keyed.store("b").freezes.standing(VAULT)
+    keyed.mailbox.tamper = lambda _, answer: answer.update(
+        freezes=[{"freeze": signed.to_json(), "certificates": []}]
+    )
+    (notice,) = Phone(keyed, monkeypatch).news()
+    assert "has frozen vault" in notice
+    assert "FROZEN" in keyed.command("a", "changes", "list").output
 
 
 def test_r33_an_unexpected_request_is_rejected_on_the_node(keyed: World, monkeypatch) -> None:

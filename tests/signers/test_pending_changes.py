@@ -215,7 +215,7 @@ def test_r12_a_change_is_in_force_when_no_signing_quorum_can_avoid_it(with_signi
     statements[e] = forged.signed_by(world.nodes["d"].identity.sign)
     assert "in force" not in state()
     world.mailbox.tamper_policies = lambda _, news: news.update(groups=news["groups"][:1])
-    assert "has not shown the current holders of group signing" in state("e")
+    assert "has not shown all holders of group signing" in state("e")
     world.mailbox.tamper_policies = None
     assert "in force: every signing quorum" in state()
     assert "in force" in world.command("a", "changes", "list").output
@@ -232,9 +232,7 @@ def test_r12_a_group_that_only_other_nodes_know_is_not_overlooked(make_world) ->
     assert world.store("a").anchors.groups(VAULT) == [GROUP]
     world.approve(change_policy(world, erase_grace=1), "a", "b")
     world.announce("b", "c", "a")
-    assert (
-        "has not shown the current holders of group signing" in world.command("a", "changes", "list").output
-    )
+    assert "has not shown all holders of group signing" in world.command("a", "changes", "list").output
 
 
 @pytest.mark.slow
@@ -258,3 +256,56 @@ def test_a_roster_that_is_not_the_certified_one_confirms_nothing(keyed: World) -
     keyed.mailbox.tamper_policies = lambda _, news: news["groups"][0].update(manifest=easier)
     keyed.announce("a")
     assert "in force" not in keyed.command("a", "changes", "list").output
+
+
+def run_without_last_round(world: World, request: Request, names: str) -> None:
+    """Complete a ceremony whose outcome these dealers never learn, by any way."""
+    ids = {world.node_id(each) for each in names}
+    before = [
+        each.to_json() for each in world.mailbox.policies(world.mailbox.policy_statements[min(ids)]).groups
+    ]
+
+    def hide(node_id, answer) -> None:
+        if node_id in ids:
+            answer["messages"] = [each for each in answer["messages"] if each["round"] < 3]
+            answer["certificates"], answer["ended"] = [], []
+
+    world.mailbox.tamper = hide
+    world.mailbox.tamper_policies = lambda node_id, news: node_id in ids and news.update(groups=before)
+    world.approve(request)
+    for _ in range(8):
+        world.sync()
+    assert request.state == SUCCEEDED
+
+
+@pytest.mark.slow
+def test_r12_a_group_that_is_hidden_from_its_dealers_is_not_overlooked(make_world) -> None:
+    world = make_world(*"abde")
+    world.keygen("ab")
+    run_without_last_round(world, world.ask.share_to("signing", "de"), "ab")
+    world.approve(change_policy(world, erase_grace=1), "a", "b")
+    world.announce("b", "a")
+    assert "0 of the 1 required nodes" in world.command("a", "changes", "list").output
+    world.mailbox.tamper = world.mailbox.tamper_policies = None
+    world.sync()
+    world.announce("d", "a")
+    assert "in force" in world.command("a", "changes", "list").output
+
+
+@pytest.mark.slow
+def test_r12_former_holders_count_until_they_know_that_they_were_replaced(make_world) -> None:
+    world = make_world(*"abxy")
+    world.keygen("ab")
+    run_without_last_round(world, world.ask.reshare("xy"), "ab")
+    world.approve(change_policy(world, erase_grace=1), "x", "y")
+    world.announce("y", "x")
+    assert "group group in its former epoch 1" in world.command("x", "changes", "list").output
+    world.mailbox.tamper_policies = lambda _, news: news.update(groups=news["groups"][1:])
+    world.announce("x")
+    assert "has not shown all holders" in world.command("x", "changes", "list").output
+    world.mailbox.tamper = None
+    # Node a learns of the new set, but never of the policy change.
+    world.mailbox.tamper_policies = lambda _, news: news.update(decrees=[])
+    world.sync("a", "a")
+    world.announce("x")
+    assert "in force" in world.command("x", "changes", "list").output

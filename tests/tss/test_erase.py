@@ -12,7 +12,8 @@ from django.db import transaction
 from audit import rationing
 from mpc import key_proof
 from signers.backups import nodes as backups
-from signers.coordinator.answers import Documents, ShownErasure
+from signers.checks.chain import Proofs
+from signers.coordinator.answers import DecreeDocuments, Documents, ShownErasure
 from signers.errors import Refusal
 from signers.store import store as node_store
 from signers.store.shares import ERASED, FINAL
@@ -342,3 +343,40 @@ def test_r16_a_kept_main_group_signs_again_after_its_nodes_lost_their_history(si
         site.open(name)
     site.succeed("Sign", old, batch=batch("second"))
     assert "source_not_main" in [each.code for each in site.nodes["Alice"].store.log_entries()]
+
+
+def test_an_erase_is_verified_before_a_later_policy_even_if_a_response_was_lost(site: RealSite) -> None:
+    signing = group()
+    without(site, ["Erin"], "Erase", signing)
+    without(site, ["Erin"], "PolicyChange", policy={"erase_grace": 5000})
+    erin = site.nodes["Erin"]
+    # This call uses up the minute's delivery of the Erase.
+    erin.take_in_requests()
+    erin.sync_once(0)
+    assert erin.anchor(str(site.vault.id)) == site.nodes["Alice"].anchor(str(site.vault.id))
+    assert shares(site, "Erin", signing) == WAITING
+
+
+def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
+    site: RealSite, monkeypatch
+) -> None:
+    alice, signing = site.nodes["Alice"], group()
+    # The coordinator collects the approvals of a RoleChange, and then forgets the request.
+    dump = transaction.savepoint()
+    change = site.ask("RoleChange", signing, original_main="retired")
+    for node in site.nodes.values():
+        node.sync_once(0)
+    change = TssRequest.objects.get(pk=change.pk)
+    withheld = DecreeDocuments.from_json(proofs.as_decree(change), "decree")
+    transaction.savepoint_rollback(dump)
+    alice.lift_restriction(alice.store.pending_changes.get(change.digest))
+    # As when the RoleChange has expired: from then on, nodes agree to erase the group.
+    monkeypatch.setattr("signers.checks.erase.check_not_promoted", lambda *arguments: None)
+    erase = site.ask("Erase", signing)
+    alice.sync_once(0)
+    assert alice.store.requests.decided_by(erase.digest, alice.identity.node_id)
+    anchor = alice.anchor(str(site.vault.id))
+    alice.checks.apply_changes(
+        anchor.vault_id, Proofs(alice.store.anchors, alice.data_key, anchor), [withheld]
+    )
+    assert alice.anchor(anchor.vault_id) == anchor

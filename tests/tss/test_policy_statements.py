@@ -12,7 +12,8 @@ from tests.tss.real_nodes import RealSite
 from tss.models import PolicyStatement
 from tss.nodes import policies
 from vaults.errors import ServiceError
-from vaults.models import Group, Node
+from vaults.models import Group
+from vaults.services import HolderChoice
 
 pytestmark = pytest.mark.slow
 
@@ -61,6 +62,18 @@ def test_r12_nodes_outside_main_learn_of_a_change_without_a_request(site: RealSi
     assert not PolicyStatement.objects.filter(has_news=True).exists()
 
 
+def test_r12_former_holders_are_counted_after_a_change_of_holders(site: RealSite) -> None:
+    main = Group.objects.get(type="MainGroup")
+    site.succeed("Refresh", main)
+    holders = [HolderChoice(site.nodes[name].identity.node_id) for name in ("Alice", "Bob")]
+    site.succeed("Reshare", main, holders=holders, threshold=2)
+    del site.nodes["Carol"]
+    site.succeed("PolicyChange", policy={"erase_grace": 1000})
+    synchronise(site, *site.nodes)
+    assert [each.epoch for each in policies._signing_sets(site.vault)] == [2, 3]
+    assert state(site).startswith("in force")
+
+
 def test_d03_nodes_hand_back_a_change_that_no_request_has_used_yet(site: RealSite) -> None:
     request = site.ask("PolicyChange", policy={"required_approvals": 3})
     dump = transaction.savepoint()
@@ -78,8 +91,9 @@ def test_an_older_node_is_not_told_of_policy_news(site: RealSite, monkeypatch) -
     synchronise(site, *site.nodes)
     PolicyStatement.objects.update(has_news=True)
     alice = site.nodes["Alice"]
-    Node.objects.filter(pk=alice.identity.node_id).update(software="0.2.0")
-    alice.sync_once(0)
+    with monkeypatch.context() as older:
+        older.setattr("signers.vault.outbox.__version__", "0.2.0")
+        alice.sync_once(0)
     assert alice.transport.answer.policy_news == ()
     alice.sync_once(0)
     assert alice.transport.answer.policy_news == (str(site.vault.id),)

@@ -15,7 +15,7 @@ from runtime.prepared import Prepared, Question
 from tss import proofs
 from tss.builders.software import can_erase
 from tss.models import Erasure, SetStatement, ShareSet
-from vaults.models import Holder, Node
+from vaults.models import Holder, Node, Vault
 from vaults.selectors import parse_id
 from wire.limits import MAX_EPOCHS
 from wire.set_statement import ERASED
@@ -53,7 +53,22 @@ def news(node: Node, epochs: Mapping[str, int], current: Question) -> list[dict[
         sets = ShareSet.objects.filter(group=group_id, ceremony__members__node=node)
         erased = SetStatement.objects.filter(node=node, state=ERASED, ceremony__share_set__group=group_id)
         if sets.exists() and (str(group_id) in epochs or erased.count() < sets.count()):
-            erasure = Erasure.objects.select_related("request").get(pk=pk)
-            documents = proofs.documents_as_of(erasure.request)
-            found.append({"documents": documents, "proof": proofs.to_base64(bytes(erasure.proof))})
+            found.append(_shown(Erasure.objects.select_related("request").get(pk=pk)))
     return found
+
+
+def of_holder(node: Node, vault: Vault) -> list[dict[str, Any]]:
+    """Return the vault's current Erase requests of groups in which the node took part.
+
+    A node that learned of a later policy first would refuse them, so they accompany every policy change.
+    """
+    groups = ShareSet.objects.filter(group__vault=vault, ceremony__members__node=node).values("group")
+    current = Erasure.objects.filter(group__in=groups, valid_until__gt=timezone.now())
+    return [_shown(each) for each in current.select_related("request").order_by("pk")]
+
+
+def _shown(erasure: Erasure) -> dict[str, Any]:
+    return {
+        "documents": proofs.documents_as_of(erasure.request),
+        "proof": proofs.to_base64(bytes(erasure.proof)),
+    }

@@ -6,11 +6,12 @@ The coordinator only relays here: every node verifies the response against its o
 from typing import Any
 
 from django.db import transaction
-from django.db.models import Max
+from django.db.models import Exists, Max, OuterRef
 
 from tss import policy_news, proofs
 from tss.documents import intent_of, manifest_of
-from tss.models import Ceremony, CeremonyState, PolicyStatement, ShareSet, TssRequest
+from tss.models import Ceremony, CeremonyState, PolicyStatement, RequestType, ShareSet, TssRequest
+from tss.nodes import erasures
 from tss.nodes.calls import Call, authenticate, parse_body
 from vaults import services as vaults
 from vaults.errors import ErrorCode, ServiceError, invalid
@@ -58,6 +59,8 @@ def exchange(call: Call) -> dict[str, Json]:
         "groups": [{"manifest": each.manifest, "certificate_hash": each.certificate_hash} for each in sets],
         "statements": list(others.order_by("pk").values_list("statement", flat=True)),
     }
+    if page and (erased := erasures.of_holder(node, vault)):
+        answer["erasures"] = erased
     return answer
 
 
@@ -87,15 +90,17 @@ def _store(node: Node, vault: Vault, statement: policy_statement.PolicyStatement
 
 
 def _signing_sets(vault: Vault) -> list[ShareSet]:
-    """Return the latest set of each Main and Signing group. Deleted and retired groups still have shares."""
-    ids = (
-        ShareSet.objects.filter(group__vault=vault)
-        .values("group")
-        .annotate(latest=Max("pk"))
-        .values("latest")
+    """Return the latest set of each Main and Signing group, and its last set before each change of holders.
+
+    Deleted and retired groups are included, because they still have shares.
+    """
+    sets = ShareSet.objects.filter(group__vault=vault)
+    latest = sets.values("group").annotate(latest=Max("pk")).values("latest")
+    changed = sets.filter(group=OuterRef("group"), epoch=OuterRef("epoch") + 1).exclude(
+        ceremony__request__type=RequestType.REFRESH
     )
-    latest = ShareSet.objects.filter(pk__in=ids).order_by("pk")
-    return [each for each in latest if manifest_of(each.manifest).role != "recovery"]
+    found = (sets.filter(pk__in=latest) | sets.filter(Exists(changed))).order_by("pk")
+    return [each for each in found if manifest_of(each.manifest).role != "recovery"]
 
 
 def _missed_changes(vault: Vault, statement: policy_statement.PolicyStatement) -> list[TssRequest]:

@@ -185,7 +185,11 @@ def _erased(request: TssRequest) -> _Answer:
     )
     if timezone.now() >= until:
         advice = "Nodes no longer accept this Erase. Start the nodes named, and request a new Erase."
-    use = "are worthless" if progress["worthless"] else f"are usable until {progress['worthless_after']} have"
+    use = (
+        "are worthless"
+        if progress["worthless"]
+        else f"are usable until {progress['worthless_after']} of them have"
+    )
     return f"It has succeeded: {count}. The remaining shares {use}.", waiting, advice
 
 
