@@ -18,6 +18,9 @@ PACKAGE = ROOT.parent.name if ROOT.name == "tree" else ""
 
 # Where a node's page is that runs all the time, on its own machine; request pages link there.
 NODE_PAGE_PORT = 47113
+# How long our HTTP servers keep an idle connection. A request that crosses the server's close fails, so the
+# client should be the one to close: Caddy does after 120 seconds. uvicorn's default is 5.
+KEEP_ALIVE_S = 130
 
 
 def command(program: str) -> str:

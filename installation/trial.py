@@ -76,9 +76,10 @@ def response_key(port: int, host: str) -> str | None:
 
 def _ask(port: int, host: str, path: str) -> tuple[int, dict[str, object]] | None:
     try:
-        answer = urllib3.request(
-            "GET", f"http://127.0.0.1:{port}{path}", headers={"Host": host}, timeout=5.0, retries=False
-        )
+        with urllib3.PoolManager(retries=False) as pool:
+            answer = pool.request(
+                "GET", f"http://127.0.0.1:{port}{path}", headers={"Host": host}, timeout=5.0
+            )
         document = answer.json()
     except (HTTPError, ValueError):
         return None

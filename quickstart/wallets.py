@@ -75,7 +75,9 @@ class User:
         content = b"" if body is None else json.dumps(body).encode()
         deadline = time.monotonic() + _PATIENCE_S
         while True:
-            answer = urllib3.request(method, url, body=content, headers=headers, timeout=30.0, retries=False)
+            # A new connection: a server may close an idle one just as it is reused.
+            with urllib3.PoolManager(retries=False) as pool:
+                answer = pool.request(method, url, body=content, headers=headers, timeout=30.0)
             if answer.status < 400:
                 return answer.json() if answer.data else None
             if _AWAY not in answer.data or time.monotonic() > deadline:

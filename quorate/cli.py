@@ -143,7 +143,11 @@ def _serve(*arguments: str) -> None:
 
     # Python's path has the working directory too, where another `config` may lie.
     fixed = ("--app-dir", str(product.ROOT), "--no-access-log")
-    uvicorn.main(("config.asgi:application", *fixed, *arguments), prog_name="uvicorn")
+    keep_alive = (
+        "--timeout-keep-alive",
+        os.environ.get("UVICORN_TIMEOUT_KEEP_ALIVE", str(product.KEEP_ALIVE_S)),
+    )
+    uvicorn.main(("config.asgi:application", *fixed, *keep_alive, *arguments), prog_name="uvicorn")
 
 
 def _celery(*arguments: str) -> None:

@@ -3,6 +3,7 @@
 import json
 import logging
 from collections.abc import Sequence
+from contextlib import closing
 from functools import lru_cache
 from typing import Any
 
@@ -37,7 +38,7 @@ class Chain:
         """Raises Away, and the node's own error as it stands."""
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
         try:
-            with _client().stream("POST", self._url, json=body) as response:
+            with closing(self._send(body)) as response:
                 content = b""
                 for part in response.iter_bytes():
                     content += part
@@ -54,6 +55,17 @@ class Chain:
                 int(refused.get("code", INTERNAL)), str(refused.get("message", "")), refused.get("data")
             )
         return answer.get("result")
+
+    def _send(self, body: dict[str, Any]) -> httpx2.Response:
+        """Send a request, and again if the provider closed the connection just as it was reused.
+
+        That is safe: every method only reads, or broadcasts the same signed bytes.
+        """
+        request = _client().build_request("POST", self._url, json=body)
+        try:
+            return _client().send(request, stream=True)
+        except (httpx2.RemoteProtocolError, httpx2.ReadError, httpx2.WriteError):
+            return _client().send(request, stream=True)
 
     def number(self, method: str, *parameters: Any) -> int:
         return int(self.ask(method, parameters), 16)

@@ -5,8 +5,10 @@ Both are JWTs in the body of a POST: the question signed with the node's ES256 k
 answer with the key that the rule names. It must repeat `request_id` and have `"approved": true`.
 """
 
+import ssl
 import uuid
 from collections.abc import Mapping
+from functools import cached_property
 from typing import Any
 
 import jwt
@@ -36,7 +38,11 @@ class RuleServers:
 
     def __init__(self, store: Store, data_key: DataKey, node_id: str) -> None:
         self._key = _signing_key(store, data_key, node_id)
-        self._pool = urllib3.PoolManager(retries=False, cert_reqs="CERT_REQUIRED")
+
+    @cached_property
+    def _tls(self) -> ssl.SSLContext:
+        # Loading the certificate authorities costs more than a question.
+        return ssl.create_default_context()
 
     def identity(self) -> str:
         """The public key that questions verify with, PEM."""
@@ -64,20 +70,22 @@ class RuleServers:
             raise _denied(rule, "does not approve")
 
     def _post(self, url: str, body: bytes) -> str:
-        response = self._pool.request(
-            "POST",
-            url,
-            body=body,
-            headers={"Content-Type": "application/jwt"},
-            timeout=urllib3.Timeout(connect=_CONNECT_S, read=_READ_S),
-            preload_content=False,
-            decode_content=False,
-            redirect=False,
-        )
-        try:
-            data = response.read(_MAX_ANSWER + 1)
-        finally:
-            response.release_conn()
+        # A new connection: a server may close an idle one just as it is reused, and a question cannot be
+        # sent again, because the server may count it against a limit.
+        tls = self._tls if url.lower().startswith("https:") else None
+        with urllib3.PoolManager(retries=False, ssl_context=tls) as pool:
+            response = pool.request(
+                "POST",
+                url,
+                body=body,
+                headers={"Content-Type": "application/jwt"},
+                timeout=urllib3.Timeout(connect=_CONNECT_S, read=_READ_S),
+                preload_content=False,
+                decode_content=False,
+                redirect=False,
+            )
+            with response:
+                data = response.read(_MAX_ANSWER + 1)
         if response.status != 200 or len(data) > _MAX_ANSWER:
             raise ValueError("no answer")
         return data.decode("ascii").strip()

@@ -10,6 +10,7 @@ from threading import Thread
 
 import uvicorn
 
+import product
 from signers.api.app import Api
 from signers.api.service import Service
 from signers.coordinator.transport import is_loopback
@@ -44,6 +45,7 @@ def serve(service: Service, place: Database, host: str, port: int, tls: tuple[Pa
         # Paths of the vendor's API carry ids, and queries names.
         access_log=False,
         timeout_graceful_shutdown=2,
+        timeout_keep_alive=product.KEEP_ALIVE_S,
     )
 
 

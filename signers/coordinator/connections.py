@@ -2,6 +2,10 @@
 
 urllib3 makes the connections, with TLS, and Python's http.client speaks over them. urllib3's own calls took
 five times the processor time, which was a sixth of what a signature costs a node.
+
+A server may close an idle connection while the next request is on its way, and the client cannot tell that
+from a server that failed after it had acted. So only a request that is safe to repeat uses an idle
+connection, and it is sent again on a new one if the idle one breaks before the response begins.
 """
 
 import select
@@ -29,14 +33,34 @@ class Connections:
         self._waiting: deque[client.HTTPConnection] = deque(maxlen=limit)
 
     def post(
-        self, path: str, content: bytes, headers: Mapping[str, str], silence_s: float
+        self, path: str, content: bytes, headers: Mapping[str, str], silence_s: float, *, repeatable: bool
     ) -> tuple[int, Iterator[bytes]]:
         """The answer's status, and its content as it comes.
 
-        silence_s: how long the other side may say nothing. Raises urllib3's errors where there was no
-        connection, and OSError where it broke.
+        silence_s: how long the other side may say nothing. repeatable: whether the server may receive the
+        request twice. Raises urllib3's errors where there was no connection, and OSError where it broke.
         """
-        connection = self._waited() or self._connected()
+        idle = self._waited() if repeatable else None
+        try:
+            return self._exchange(idle or self._connected(), path, content, headers, silence_s)
+        except (ConnectionError, ssl.SSLEOFError) as broken:
+            if idle is None:
+                raise
+            try:
+                fresh = self._connected()
+            except urllib3.exceptions.HTTPError:
+                # The first request may have arrived, so the caller must not hear that nothing was sent.
+                raise broken from None
+        return self._exchange(fresh, path, content, headers, silence_s)
+
+    def _exchange(
+        self,
+        connection: client.HTTPConnection,
+        path: str,
+        content: bytes,
+        headers: Mapping[str, str],
+        silence_s: float,
+    ) -> tuple[int, Iterator[bytes]]:
         connection.sock.settimeout(silence_s)
         try:
             answer = _ask(connection, path, content, headers)

@@ -109,13 +109,15 @@ class JsonClient:
         wait_s: float = 0,
         *,
         may_be_empty: bool = False,
+        repeatable: bool = True,
     ) -> Json:
         """The answer to `content`, which the server may take `wait_s` to give. Raises TransportError.
 
-        may_be_empty: an answer without a body (204) is an empty object.
+        may_be_empty: an answer without a body (204) is an empty object. repeatable: false for a request
+        that must not arrive twice; all others are idempotent, since nodes retry them after any failure.
         """
         try:
-            status, parts = self._sent(path, content, headers, wait_s + _READ_MARGIN_S)
+            status, parts = self._sent(path, content, headers, wait_s + _READ_MARGIN_S, repeatable)
             data = _read(parts)
         except (urllib3.exceptions.HTTPError, OSError) as error:
             raise self._unreachable(error) from None
@@ -124,7 +126,7 @@ class JsonClient:
     def lines(self, path: str, content: bytes, headers: dict[str, str]) -> Iterator[bytes]:
         """The lines of an answer that goes on, as they come. Raises TransportError, also after a silence."""
         try:
-            status, parts = self._sent(path, content, headers, _SILENCE_S)
+            status, parts = self._sent(path, content, headers, _SILENCE_S, repeatable=True)
             if status != 200:
                 _parse(status, _read(parts))
             begun = bytearray()
@@ -142,10 +144,10 @@ class JsonClient:
             raise self._unreachable(error) from None
 
     def _sent(
-        self, path: str, content: bytes, headers: dict[str, str], silence_s: float
+        self, path: str, content: bytes, headers: dict[str, str], silence_s: float, repeatable: bool
     ) -> tuple[int, Iterator[bytes]]:
         said = {**headers, "Content-Type": "application/json"}
-        return self._connections.post(self.path(path), content, said, silence_s)
+        return self._connections.post(self.path(path), content, said, silence_s, repeatable=repeatable)
 
     def _unreachable(self, error: Exception) -> TransportError:
         unsent, why = unsent_because(error)
@@ -204,8 +206,9 @@ class HttpTransport:
 
     def enrol(self, code: str, card: HolderCard) -> Enrolment:
         """Give the coordinator this node's card, against a one-time code. Raises TransportError."""
-        body = {"code": code, "holder_card": card.to_json(), "software": __version__}
-        return read_answer(self.call(ENROL_PATH, body, 0), Enrolment.parse)
+        body: dict[str, Json] = {"code": code, "holder_card": card.to_json(), "software": __version__}
+        answer = self._client.post(ENROL_PATH, *self._signed(ENROL_PATH, body), repeatable=False)
+        return read_answer(answer, Enrolment.parse)
 
     def peers(self) -> list[Peer]:
         """Whom this node may be in a group with, as the coordinator says. Raises TransportError."""
@@ -241,7 +244,7 @@ class BackOff:
         """Seconds to wait after another failure."""
         self._failures += 1
         if self._failures == 1:
-            # A keep-alive connection that the other side closed fails once and means nothing.
+            # One failure means little: a web process of several may have been restarted.
             return 0.05
         longest = min(30.0, 0.25 * 2.0 ** min(self._failures, 10))
         # Jitter, so that nodes do not come back all at once.

@@ -49,7 +49,7 @@ class HttpRelay:
     def create_room(self, size: int) -> str:
         """The id of a new room. Raises TransportError."""
         headers = {"Authorization": f"Bearer {self._token}"} if self._token else {}
-        answer = self._client.post(ROOMS_PATH, canonical_bytes({"size": size}), headers)
+        answer = self._client.post(ROOMS_PATH, canonical_bytes({"size": size}), headers, repeatable=False)
         return read_answer(answer, lambda value: Fields(value, "answer").identifier("room_id"))
 
     def purpose(self, room_id: str) -> str:

@@ -56,15 +56,11 @@ def trial(node_id: str) -> str:
 def _post(address: str, text: str) -> None:
     headers = {"Content-Type": "text/plain; charset=utf-8"}
     try:
-        answer = urllib3.request(
-            "POST",
-            address,
-            body=text.encode(),
-            headers=headers,
-            timeout=_TIMEOUT_S,
-            retries=False,
-            redirect=False,
-        )
+        # A new connection: a server may close an idle one just as it is reused.
+        with urllib3.PoolManager(retries=False) as pool:
+            answer = pool.request(
+                "POST", address, body=text.encode(), headers=headers, timeout=_TIMEOUT_S, redirect=False
+            )
     except (urllib3.exceptions.HTTPError, ValueError) as error:
         raise NodeError("not_sent", f"no answer ({type(error).__name__})") from None
     if not 200 <= answer.status < 300:

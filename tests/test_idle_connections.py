@@ -1,0 +1,226 @@
+"""Every HTTP client of the product against a server that closes an idle connection just as it is reused.
+
+The server is uvicorn. Its keep-alive timer is fired by the arrival of the next request instead of by the
+clock, which is the order of events in the real race: the client has found the connection open and has sent,
+and the server closes without answering. Webhooks are tested in tests/webhooks/test_delivery.py.
+"""
+
+import asyncio
+import socket
+import threading
+from collections import Counter
+from contextlib import suppress
+from http.client import RemoteDisconnected
+from pathlib import Path
+
+import httpx2
+import pytest
+import urllib3
+import uvicorn
+from django.conf import settings
+from nacl.signing import SigningKey
+from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
+
+import product
+from client import AsyncQuorate, Quorate, steps
+from client.signing import _hash
+from installation import trial
+from quickstart.wallets import User
+from quorate import cli
+from rpc.chain import Chain
+from signers.api.rule_server import RuleServers
+from signers.coordinator.transport import HttpTransport, JsonClient, TransportError
+from signers.local.relay import HttpRelay
+from signers.store.sealing import Secret
+from signers.vault import channel
+from signers.vault.node import create_node, open_store
+
+BODY = b'{"room_id":"room","purpose":"test","result":"0x1","public_key":"key"}'
+RESPONSE_KEY = SigningKey(bytes(32))
+HEADERS = [(b"biz-resp-signature", RESPONSE_KEY.sign(_hash(BODY + b"|")).signature.hex().encode())]
+
+
+class Server:
+    """counts: of requests that were `answered`, and that were `lost` with an idle connection."""
+
+    def __init__(self):
+        self.counts = counts = Counter()
+
+        class ClosesWhenReused(HttpToolsProtocol):
+            def data_received(self, data):
+                if self.timeout_keep_alive_task is None:
+                    super().data_received(data)
+                else:
+                    counts["lost"] += 1
+                    self.timeout_keep_alive_handler()
+
+        async def application(scope, receive, send):
+            while (await receive()).get("more_body"):
+                pass
+            counts["answered"] += 1
+            await send({"type": "http.response.start", "status": 200, "headers": HEADERS})
+            await send({"type": "http.response.body", "body": BODY})
+
+        self.socket = socket.create_server(("127.0.0.1", 0))
+        self.port = self.socket.getsockname()[1]
+        self.url = f"http://127.0.0.1:{self.port}"
+        options = {"timeout_keep_alive": 3600, "lifespan": "off", "log_config": None, "access_log": False}
+        self.uvicorn = uvicorn.Server(uvicorn.Config(application, http=ClosesWhenReused, **options))
+
+
+@pytest.fixture(scope="module")
+def running():
+    server = Server()
+    thread = threading.Thread(target=server.uvicorn.run, args=([server.socket],))
+    thread.start()
+    yield server
+    server.uvicorn.should_exit = True
+    thread.join()
+
+
+@pytest.fixture
+def server(running):
+    running.counts.clear()
+    return running
+
+
+def test_a_plain_connection_pool_fails_with_remote_disconnected(server):
+    with urllib3.PoolManager(retries=False) as pool:
+        pool.request("POST", server.url)
+        with pytest.raises(urllib3.exceptions.ProtocolError) as caught:
+            pool.request("POST", server.url)
+    assert isinstance(caught.value.args[1], RemoteDisconnected)
+
+
+def wallet_user(server, folder):
+    user = User(server.url, "environment", "token", folder)
+    return lambda: user.call("create", {})
+
+
+def notification(server, folder):
+    send = channel.sender(server.url)
+    return lambda: send("text")
+
+
+def rule_question(server, folder):
+    secret, store = Secret("key-file", bytes(32)), open_store(folder / "node")
+    create_node(store, secret, "api")
+    servers = RuleServers(store, store.keyring().unlock(secret), store.card().node_id)
+    store.close()
+    return lambda: servers._post(server.url, b"question")
+
+
+def new_room(server, folder):
+    relay = HttpRelay(server.url)
+    return lambda: relay.create_room(2)
+
+
+def enrolment(server, folder):
+    store = open_store(folder / "node")
+    create_node(store, Secret("key-file", bytes(32)), "api")
+    card = store.card()
+    store.close()
+    transport = HttpTransport(server.url, card.node_id, lambda message: bytes(64))
+
+    def enrol():
+        # This server's response is no enrolment; the counts show whether the request arrived.
+        with suppress(TransportError):
+            transport.enrol("code", card)
+
+    return enrol
+
+
+def setup_check(server, folder):
+    return lambda: trial.response_key(server.port, "localhost")
+
+
+@pytest.mark.parametrize(
+    "client", [wallet_user, notification, rule_question, new_room, enrolment, setup_check]
+)
+def test_a_request_that_is_not_resent_never_takes_an_idle_connection(server, tmp_path, client):
+    call = client(server, tmp_path)
+    call()
+    call()
+    assert server.counts == {"answered": 2}
+
+
+def node_call(server):
+    transport = HttpTransport(server.url, "node", lambda message: bytes(64))
+    return lambda: transport.call("/node/v1/sync", {}, 0)["result"]
+
+
+def node_stream(server):
+    transport = HttpTransport(server.url, "node", lambda message: bytes(64))
+    return lambda: list(transport.listen()) == []
+
+
+def relay_call(server):
+    relay = HttpRelay(server.url)
+    return lambda: relay.purpose("room")
+
+
+def rpc_provider(server):
+    return lambda: Chain(1).number("eth_blockNumber")
+
+
+def python_client(server):
+    # Without httpx's own expiry, so that a slow machine reuses the connection too.
+    http = httpx2.Client(limits=httpx2.Limits(keepalive_expiry=None), trust_env=False)
+    api = Quorate(server.url, "11" * 32, RESPONSE_KEY.verify_key.encode().hex(), http=http)
+    return lambda: api.post("/anything")
+
+
+@pytest.mark.parametrize("client", [node_call, node_stream, relay_call, rpc_provider, python_client])
+def test_a_request_that_is_safe_to_repeat_is_resent(server, monkeypatch, client):
+    monkeypatch.setitem(settings.QUORATE, "ETHEREUM_NODES", {1: server.url})
+    monkeypatch.setattr(steps, "_FIRST_PAUSE_S", 0)
+    call = client(server)
+    assert call()
+    assert call()
+    assert (server.counts["answered"], server.counts["lost"] > 0) == (2, True)
+
+
+def test_the_asynchronous_client_resends_too(server, monkeypatch):
+    monkeypatch.setattr(steps, "_FIRST_PAUSE_S", 0)
+
+    async def twice():
+        http = httpx2.AsyncClient(limits=httpx2.Limits(keepalive_expiry=None), trust_env=False)
+        async with AsyncQuorate(
+            server.url, "11" * 32, RESPONSE_KEY.verify_key.encode().hex(), http=http
+        ) as api:
+            await api.post("/anything")
+            await api.post("/anything")
+
+    asyncio.run(twice())
+    assert (server.counts["answered"], server.counts["lost"] > 0) == (2, True)
+
+
+def test_a_request_that_may_have_arrived_is_not_reported_as_unsent(server, monkeypatch):
+    client = JsonClient(server.url)
+    client.post("/", b"", {})
+
+    def refuse():
+        raise urllib3.exceptions.NewConnectionError(None, "refused")
+
+    monkeypatch.setattr(client._connections, "_connect", refuse)
+    with pytest.raises(TransportError) as caught:
+        client.post("/", b"", {})
+    assert caught.value.sent
+
+
+def test_no_product_code_uses_the_shared_pool_of_urllib3():
+    """`urllib3.request` looks like a single request, but keeps the connection for the next one."""
+    packages = [each.parent for each in product.ROOT.glob("*/__init__.py") if each.parent.name != "tests"]
+    assert product.ROOT / "quickstart" in packages
+    files = (path for package in packages for path in Path(package).rglob("*.py"))
+    assert [path for path in files if "urllib3.request(" in path.read_text()] == []
+
+
+@pytest.mark.parametrize(("arguments", "seconds"), [((), 130), (("--timeout-keep-alive", "7"), 7)])
+def test_the_web_process_keeps_idle_connections_longer_than_caddy(monkeypatch, arguments, seconds):
+    """Other people's pools, such as those of Caddy and of Cobo's SDK, do not resend a POST."""
+    started = {}
+    monkeypatch.setattr(uvicorn.main, "callback", lambda **options: started.update(options))
+    with pytest.raises(SystemExit):
+        cli._serve(*arguments)
+    assert started["timeout_keep_alive"] == seconds
