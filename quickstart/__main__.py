@@ -5,12 +5,14 @@ import signal
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 from types import FrameType
 from typing import Any
 
 import product
 from client import QuorateError
+from quickstart.anchors import TrustAnchors
 from quickstart.demo import Demo, DemoFailed, Options
 from quickstart.nodes import DemoNode, NodeError
 from quickstart.processes import ProcessDied
@@ -46,7 +48,7 @@ def main() -> int:
         else:
             _print_how_to_go_on(demo, say)
             say("Running until Ctrl-C.")
-            _stay_up(demo)
+            _stay_up(demo, say)
         return 0
     except (
         DemoFailed,
@@ -112,10 +114,12 @@ def _ignore_further_signals() -> None:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
 
 
-def _stay_up(demo: Demo) -> None:
+def _stay_up(demo: Demo, say: Callable[[str], None]) -> None:
+    anchors = TrustAnchors(demo.running_nodes(), say)
     while True:
         threading.Event().wait(1.0)
         demo.processes.check()
+        anchors.confirm()
 
 
 def _print_how_to_go_on(demo: Demo, say: Any) -> None:
@@ -131,7 +135,8 @@ def _print_how_to_go_on(demo: Demo, say: Any) -> None:
     say(f"                 {data['recover_url']}#{demo.way_in(data['admin_user'])}")
     say(f"  Service node   {data['service_node_id']}")
     for entry in data["nodes"]:
-        say(f"  Node {entry['name']:9} {entry['tss_node_id']}")
+        lost = "  (lost: do not put it in a group)" if entry["name"] == data.get("lost_node") else ""
+        say(f"  Node {entry['name']:9} {entry['tss_node_id']}{lost}")
     say(f"  All of this    {demo.record.path}")
     say("Try next:")
     node = DemoNode(first["name"], Path(first["state_dir"]))

@@ -15,6 +15,7 @@ from typing import Any
 
 import urllib3
 
+import product
 from client import Quorate
 from quickstart import recovery, wallets
 from quickstart.nodes import DemoNode, in_parallel
@@ -91,6 +92,10 @@ class Demo:
         if not self.record.data.get("done"):
             self.record.update(demo_seconds=round(time.monotonic() - self._started, 1), done=True)
 
+    def running_nodes(self) -> list[DemoNode]:
+        """Return the holders' nodes and the service signer, without the node that the story lost."""
+        return [node for node in self._nodes.values() if node.name != self.record.data.get("lost_node")]
+
     def _choose_port(self) -> int:
         port = self._options.port
         if port is None:
@@ -163,6 +168,7 @@ class Demo:
         )
         self._environment["SITE_URL"] = f"http://localhost:{port}"
         site = python("-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(port))
+        site += ("--timeout-keep-alive", str(product.KEEP_ALIVE_S))
         # Nothing stands in front of it: a forwarded address would be the caller's own invention.
         self.processes.start(
             "site",
@@ -226,10 +232,8 @@ class Demo:
 
     def _start_nodes(self) -> None:
         coordinator = f"http://127.0.0.1:{self.record.data['port']}"
-        lost = self.record.data.get("lost_node")
-        for node in self._nodes.values():
-            if node.name != lost:
-                self.processes.start(f"node-{node.name}", node.command("run", "--coordinator", coordinator))
+        for node in self.running_nodes():
+            self.processes.start(f"node-{node.name}", node.command("run", "--coordinator", coordinator))
         for entry in self.record.data["nodes"]:
             child = self.processes.children.get(f"node-{entry['name']}")
             entry["pid"] = child.pid if child else None
@@ -250,7 +254,8 @@ class Demo:
 
 def _get_json(url: str) -> Any:
     try:
-        response = urllib3.request("GET", url, timeout=2.0, retries=False)
+        with urllib3.PoolManager(retries=False) as pool:
+            response = pool.request("GET", url, timeout=2.0)
     except urllib3.exceptions.HTTPError:
         return None
     return response.json() if response.status == 200 else None

@@ -1,5 +1,5 @@
-"""Drives a live service with the vendor's own SDK: `python -m tests.sdk create`, `introduce`, `share` or
-`webhooks`.
+"""Drives a live service with the vendor's own SDK: `python -m tests.sdk create`, `introduce`, `new_vault`,
+`share` or `webhooks`.
 
 Run by the Python of an SDK's virtual environment, with parameters as JSON on standard input (`Client` and
 the parts say which). Prints one JSON object: {"version", "results": {step: answer}, "types": {step: type},
@@ -12,12 +12,14 @@ from importlib.metadata import version
 
 from tests.sdk.create import Create
 from tests.sdk.introduce import Introduce
+from tests.sdk.new_vault import NewVault
 from tests.sdk.share import Share
 from tests.sdk.webhooks import Webhooks
 
-PARTS: dict[str, type[Create] | type[Introduce] | type[Share] | type[Webhooks]] = {
+PARTS: dict[str, type[Create] | type[Introduce] | type[NewVault] | type[Share] | type[Webhooks]] = {
     "create": Create,
     "introduce": Introduce,
+    "new_vault": NewVault,
     "share": Share,
     "webhooks": Webhooks,
 }

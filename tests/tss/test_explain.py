@@ -75,6 +75,22 @@ def test_nodes_that_are_away_old_or_refuse(site: Site) -> None:
     assert refusal["message"] == "Holder C's node will not take part: Holder A is not pinned"
 
 
+def test_a_node_without_the_trust_anchor_is_told_to_join_and_not_to_approve(keyed: Site) -> None:
+    dora, erin = keyed.join("Dora", "Erin")
+    target = keyed.new_group(type="SigningGroup", signers=[dora, erin])
+    request = keyed.request(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
+    assert explained(request)["next"].startswith("Approve")
+    decisions.refuse(
+        node=dora.row, value={"digest": request.digest, "code": "no_anchor", "message": "unknown"}
+    )
+    advice = explained(request)["next"]
+    assert "on the nodes of Dora: run " in advice
+    assert f" anchor join {request.vault_id}," in advice
+    assert "Approve" not in advice
+    dora.decide(request)
+    assert explained(request)["next"].startswith("Approve")
+
+
 def test_expiry_is_named(site: Site) -> None:
     request = site.request()
     assert request.expires_at.strftime("%Y-%m-%d %H:%M:%S UTC") in explained(request)["summary"]

@@ -107,7 +107,22 @@ def _awaiting(request: TssRequest) -> _Answer:
     if behind or any(each.get("refusal_code") in _LATER for each in waiting):
         return summary, waiting, _TAKES_BACK
     signer = settings.QUORATE["SIGNER_COMMAND"]
-    return summary, waiting, f"Approve on the holders' nodes: {signer} requests, then {signer} approve."
+    approve = f"Approve on the holders' nodes: {signer} requests, then {signer} approve."
+    return summary, waiting, _join_advice(request, waiting, names) or approve
+
+
+def _join_advice(request: TssRequest, waiting: list[Reason], names: dict[str, str]) -> str:
+    """Return the step for nodes that cannot approve until they know the vault's trust anchor, or ""."""
+    joining = [each["node_ids"][0] for each in waiting if each.get("refusal_code") == "no_anchor"]
+    if not joining:
+        return ""
+    signer = settings.QUORATE["SIGNER_COMMAND"]
+    # A node reports a refusal but not its end, so the advice has to cover what follows too.
+    return (
+        f"Confirm the vault's trust anchor on the nodes of {_named(joining, names)}: run "
+        f"{signer} anchor join {request.vault_id}, and compare the fingerprint with a holder of the key. "
+        f"After that, {signer} requests shows whether the request waits for an approval."
+    )
 
 
 def _approved(request: TssRequest) -> _Answer:
@@ -125,7 +140,8 @@ def _approved(request: TssRequest) -> _Answer:
     waiting += _nodes(request, list(needed), names)
     if not waiting:
         waiting.append(_reason("queued", "a worker is about to open the ceremony"))
-    advice = _TAKES_BACK if behind else "Nothing, if nodes and workers are up; it starts by itself."
+    by_itself = "Nothing, if nodes and workers are up; it starts by itself."
+    advice = _TAKES_BACK if behind else _join_advice(request, waiting, names) or by_itself
     return f"It is approved and waits to start: {waiting[0]['message']}.", waiting, advice
 
 

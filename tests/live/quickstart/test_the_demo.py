@@ -24,6 +24,7 @@ from quickstart.nodes import DemoNode
 from quickstart.processes import ROOT
 from quickstart.record import Record
 from quickstart.recovery import reveal
+from tests.live import sdk
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -207,6 +208,28 @@ def test_the_printed_way_into_the_admin_works(finished: tuple[Path, str], second
     assert b"Waiting for you" in home
     requests = browser.open(f"{data['admin_url']}tss/tssrequest/", timeout=10).read().decode()
     assert data["results"][0]["tss_request_id"] in requests
+
+
+@pytest.mark.story
+def test_cobos_sdk_alone_takes_a_new_vault_to_its_recovery(
+    finished: tuple[Path, str], second: SecondRun
+) -> None:
+    data = record(finished[0])
+    parameters = {
+        "host": data["base_url"],
+        "secret": data["api_secret"],
+        "response_key": data["response_public_key"],
+        "nodes": {each["name"]: each["tss_node_id"] for each in data["nodes"]}
+        | {"service": data["service_node_id"]},
+    }
+    results = sdk.run(sdk.python_sdk(sdk.NEWEST, "new_vault"), parameters).results
+    for step in ("key_gen", "signing_key", "recovery_key", "recovered"):
+        assert results[f"{step}_end"]["status"] == "Success"
+    dave = DemoNode("dave", finished[0] / "nodes" / "dave")
+    held = dave.root_public_keys(results["new_main"]["key_share_holder_group_id"], 1)
+    assert held == sdk.root_keys(results["vault_at_the_end"])
+    said = read_until(second.process, "dave pinned the anchor")[-1]
+    assert f"{results['vault']['vault_id']}, taken from alice's own store" in said
 
 
 @pytest.mark.story

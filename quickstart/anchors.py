@@ -1,0 +1,62 @@
+"""Trust anchors for the vaults that people create while the demo stays up.
+
+A node joins an existing key only after its operator has confirmed the vault's trust anchor with a holder
+(R6). The demo operates its own nodes, so it does that for them. It reads only the nodes' stores, and never
+asks the coordinator.
+"""
+
+from collections.abc import Callable, Sequence
+from contextlib import closing
+
+from quickstart.nodes import DemoNode, NodeError
+from signers.vault.node import open_store
+
+
+class TrustAnchors:
+    """Gives a demo node the trust anchor that it lacks, from the store of a demo node that holds the key."""
+
+    def __init__(self, nodes: Sequence[DemoNode], say: Callable[[str], None]) -> None:
+        self._nodes, self._say = nodes, say
+        self._reported: set[str] = set()
+
+    def confirm(self) -> None:
+        """Pin the anchor of each vault for which a node has refused a request with `no_anchor`."""
+        for node in self._nodes:
+            for vault_id in _unknown_vaults(node):
+                try:
+                    self._hand_over(vault_id, node)
+                except NodeError as error:
+                    # The next round tries again.
+                    self._report_once(f"{node.name} could not pin the anchor of vault {vault_id}: {error}")
+
+    def _hand_over(self, vault_id: str, joining: DemoNode) -> None:
+        holder = next((node for node in self._nodes if _holds_key(node, vault_id)), None)
+        if holder is None:
+            self._report_once(
+                f"No node of the demo holds the key of vault {vault_id}. To let {joining.name} join it, run "
+                f"{joining.typed('anchor', 'join', vault_id)}"
+            )
+            return
+        joining.pin_anchor(holder.export_anchor(vault_id))
+        self._say(
+            f"{joining.name} pinned the anchor of vault {vault_id}, taken from {holder.name}'s own store."
+        )
+
+    def _report_once(self, line: str) -> None:
+        if line not in self._reported:
+            self._reported.add(line)
+            self._say(line)
+
+
+def _unknown_vaults(node: DemoNode) -> set[str]:
+    # The store is read directly, because a command for each node every second would keep a processor busy.
+    with closing(open_store(node.folder)) as store:
+        vault_ids = {vault_id for _digest, vault_id in store.requests.refused_as("no_anchor")}
+        return {vault_id for vault_id in vault_ids if store.anchors.unauthenticated(vault_id) is None}
+
+
+def _holds_key(node: DemoNode, vault_id: str) -> bool:
+    with closing(open_store(node.folder)) as store:
+        if store.anchors.unauthenticated(vault_id) is None:
+            return False
+    return any(key["vault_id"] == vault_id for key in node.held_keys())
