@@ -7,7 +7,10 @@ from pathlib import Path
 import pytest
 
 from config.settings.base import QUORATE
+from signers.store.schema import STEPS
+from tests.campaigns.releases import RELEASES, TODAY, documented_way_back
 from wire import limits
+from wire.software import version_of
 
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
@@ -95,23 +98,29 @@ def test_every_setting_is_shown_and_every_limit_with_its_default() -> None:
     assert shown == {name: re.sub(r"[() ]", "", str(value)) for name, value in limits.items()}
 
 
-def test_the_way_back_takes_every_changed_table_back() -> None:
-    """0.1.0 has the first migration of each app, and two of tss."""
-    page = (DOCS / "upgrading.md").read_text()
-    back = dict(re.findall(r"^quorate manage migrate (\w+) (\d{4})", page, re.M))
-    needed = {}
-    # That release lacks it: its tables go with those of vaults/, on which they stand.
-    new = {"rpc"}
-    for path in ROOT.glob("*/migrations/0*.py"):
-        app = path.parent.parent.name
-        if app in new:
-            continue
-        released = "0002" if app == "tss" else "0001"
-        operations = re.findall(r"migrations\.([A-Z]\w+)\(", path.read_text())
-        # Names for people leave the table as it is.
-        if path.name[:4] > released and {*operations} - {"Migration", "AlterModelOptions"}:
-            needed[app] = released
-    assert back == needed
+# The newest migration of each app in each release, where it is not 0001.
+RELEASED_MIGRATIONS = {
+    "0.1.0": {"tss": "0002", "rpc": "zero"},
+    "0.2.0": {"tss": "0014", "audit": "0003"}
+    | dict.fromkeys(("accounts", "relay", "rpc", "vaults", "waas", "webhooks"), "0002"),
+}
+
+
+@pytest.mark.parametrize("version", RELEASES)
+def test_the_way_back_takes_every_later_migration_back(version: str) -> None:
+    newest = {app: name[:4] for app, name in sorted(TODAY.migrations())}
+    released = dict.fromkeys(newest, "0001") | RELEASED_MIGRATIONS[version]
+    needed = {app: target for app, target in released.items() if target != newest[app]}
+    assert dict(documented_way_back(version)) == needed
+
+
+def test_the_upgrade_guide_counts_the_steps_of_a_nodes_store() -> None:
+    page = " ".join((DOCS / "upgrading.md").read_text().split())
+    later = {
+        version: sum(version_of(step.since) > version_of(version) for step in STEPS) for version in RELEASES
+    }
+    assert f"{later['0.2.0']} steps from 0.2.0, and {later['0.1.0']} from 0.1.0" in page
+    assert all(step.only_adds for step in STEPS)
 
 
 @pytest.mark.slow

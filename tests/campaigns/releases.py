@@ -3,9 +3,11 @@
 import importlib.util
 import json
 import os
+import re
 import shutil
 import socket
 import subprocess
+import sys
 import tarfile
 import tempfile
 import time
@@ -19,25 +21,32 @@ import psycopg
 import urllib3
 
 from benchmarks.sign_throughput import hash_of, verify
-from client import Quorate
 from product import VERSION
 from quickstart.processes import ROOT, Processes
 from quickstart.wallets import USER, User
 from tests.services import provide_postgres, provide_redis
 
-RELEASES = {"0.1.0": "550e1f50cdf70cc328e62b196d4637c722492107"}
+RELEASES = {
+    "0.1.0": "550e1f50cdf70cc328e62b196d4637c722492107",
+    "0.2.0": "87d306ed09f83557e9ba0822d6230bc412af4368",
+}
 SCHEMES = ("ecdsa", "bip340", "ed25519")
 ENDED = ("Succeeded", "Failed", "Rejected", "Expired", "Cancelled", "Unsatisfiable")
 _PATIENCE_S = 240
-# What 0.1.0 knows. A site on this machine, and nobody asked: R11.
+# Only entries that 0.1.0 knows. `demo` allows automatic approval because the coordinator is local (R11).
 _POLICY = """\
 version = 1
 demo = true
 [[rule]]
-types = ["KeyGen", "Refresh", "Sign"]
+types = ["KeyGen", "KeyGenFromKeyGroup", "Refresh", "Sign"]
 vaults = ["*"]
 organisations = ["*"]
 action = "auto"
+[[rule]]
+types = {asked}
+vaults = ["*"]
+organisations = ["*"]
+action = "ask"
 """
 
 
@@ -69,20 +78,34 @@ class Program:
         assert done.returncode == 0, f"{self.version}: {' '.join(arguments)}: {done.stderr or done.stdout}"
         return done.stdout
 
+    def migrations(self) -> set[tuple[str, str]]:
+        """Return the (app, name) of each migration of the project's own apps."""
+        return {(path.parts[-3], path.stem) for path in self.root.glob("*/migrations/[0-9]*.py")}
+
     def client(self, *arguments: str) -> Any:
-        """Its own client of the API; 0.1.0 has a small one in the demo."""
-        file = self.root / "quickstart" / "api.py"
-        if not file.exists():
-            return Quorate(*arguments)
-        spec = importlib.util.spec_from_file_location("client", file)
-        assert spec is not None
-        assert spec.loader is not None
-        module = importlib.util.module_from_spec(spec)
-        spec.loader.exec_module(module)
-        return module.Api(*arguments)
+        """Return this version's own API client. 0.1.0 has only a small one, in its demo."""
+        package = self.root / "client" / "__init__.py"
+        file = package if package.exists() else self.root / "quickstart" / "api.py"
+        name = f"client_{self.version.replace('.', '_')}"
+        if name not in sys.modules:
+            spec = importlib.util.spec_from_file_location(name, file)
+            assert spec is not None
+            assert spec.loader is not None
+            # The package's relative imports look it up by this name.
+            sys.modules[name] = importlib.util.module_from_spec(spec)
+            spec.loader.exec_module(sys.modules[name])
+        module = sys.modules[name]
+        return (module.Quorate if package.exists() else module.Api)(*arguments)
 
 
 TODAY = Program(VERSION, ROOT)
+
+
+def documented_way_back(version: str) -> list[tuple[str, str]]:
+    """Return the (app, target) of each `migrate` command that docs/upgrading.md lists for this release."""
+    guide = (ROOT / "docs" / "upgrading.md").read_text()
+    commands = guide.partition(f"# to {version}\n")[2].partition("```")[0]
+    return re.findall(r"^quorate manage migrate (\w+) (\w+)$", commands, re.MULTILINE)
 
 
 def released(version: str) -> Program:
@@ -108,8 +131,9 @@ def released(version: str) -> Program:
                 )
             extract(Path(draft, "tree.tar"), Path(draft, "tree"))
             Path(draft, "tree").rename(folder)
-    # With its tests' packages: what 0.1.0 lists for its programs alone starts no Celery worker.
-    make = '. bin/_common.sh && bootstrap "$PWD" dev'
+    # 0.1.0 needs its tests' packages too: what it lists for its programs alone starts no Celery worker.
+    lock = "dev" if version == "0.1.0" else "run"
+    make = f'. bin/_common.sh && bootstrap "$PWD" {lock}'
     made = subprocess.run(("sh", "-c", make), cwd=folder, check=False)
     if made.returncode != 0:
         raise Missing(f"the environment of {version} could not be made: see above")
@@ -136,6 +160,8 @@ class Installation:
         }
         (folder / "nodes").mkdir(parents=True, exist_ok=True)
         self.api: Any = None
+        # The version that each node was last started as.
+        self.programs: dict[str, Program] = {}
 
     def close(self) -> None:
         self.processes.stop()
@@ -178,10 +204,11 @@ class Installation:
         return str(answer.json()["public_key"]) if answer.status == 200 else None
 
     def take_migrations_back(self, before: Program, now: Program) -> None:
-        """Back to the database that `before` knows; `now` knows how."""
-        for folder in sorted(before.root.glob("*/migrations")):
-            newest = max(path.stem for path in folder.glob("[0-9]*.py"))
-            now.run("manage.py", "migrate", folder.parent.name, newest, environment=self._environment)
+        """Run the commands of docs/upgrading.md for the way back to `before`, and check the result."""
+        for app, target in documented_way_back(before.version):
+            now.run("manage.py", "migrate", app, target, environment=self._environment)
+        applied = set(self.sql("SELECT app, name FROM django_migrations")) & now.migrations()
+        assert applied == before.migrations(), sorted(applied ^ before.migrations())
 
     def sql(self, query: str, *parameters: Any) -> list[tuple[Any, ...]]:
         with psycopg.connect(self._environment["DATABASE_URL"]) as connection:
@@ -202,12 +229,16 @@ class Installation:
         cards = {name: self.folder / "nodes" / f"{name}.card.json" for name in names}
         for name, card in cards.items():
             self.signer(program, name, "init")
-            (self.folder / "nodes" / name / "policy.toml").write_text(_POLICY)
+            self.write_policy(name, "PolicyChange")
             self.signer(program, name, "enrol", self.url, self.setup["codes"][name])
             card.write_text(self.signer(program, name, "info", "--json"))
         for name in names:
             others = [str(card) for other, card in cards.items() if other != name]
             self.signer(program, name, "pin", *others, "--checked-how", "made on this machine")
+
+    def write_policy(self, name: str, *asked: str) -> None:
+        """Write a node's rules. asked: the request types that its holder has to approve."""
+        (self.folder / "nodes" / name / "policy.toml").write_text(_POLICY.format(asked=json.dumps(asked)))
 
     def node_id(self, name: str) -> str:
         card = json.loads((self.folder / "nodes" / f"{name}.card.json").read_text())
@@ -217,6 +248,7 @@ class Installation:
         """Start them anew as `program`."""
         for name in names:
             self._end(f"node-{name}")
+            self.programs[name] = program
             arguments = ("-m", "signers", *self._where(name), "run", "--coordinator", self.url)
             self.processes.start(f"node-{name}", program.argv(*arguments))
 
@@ -254,6 +286,12 @@ class Installation:
         """A new vault and its Main group, which has made a key."""
         vault = self.api.post("/wallets/mpc/vaults", {"name": name, "vault_type": "Org-Controlled"})
         vault_id = str(vault["vault_id"])
+        group_id = self.group(vault_id, "MainGroup", holders, threshold)
+        self.succeed(vault_id, "KeyGen", target_group_id=group_id)
+        return vault_id, group_id
+
+    def group(self, vault_id: str, kind: str, holders: Sequence[str], threshold: int) -> str:
+        """Create a group without shares, and return its id."""
         seats = [
             {"name": each, "type": "API", "tss_node_id": self.node_id(each), "signer": True}
             for each in holders
@@ -261,21 +299,21 @@ class Installation:
         group = self.api.post(
             f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups",
             {
-                "key_share_holder_group_type": "MainGroup",
+                "key_share_holder_group_type": kind,
                 "participants": len(holders),
                 "threshold": threshold,
                 "key_share_holders": seats,
             },
         )
-        group_id = str(group["key_share_holder_group_id"])
-        self.succeed(vault_id, "KeyGen", target_group_id=group_id)
-        return vault_id, group_id
+        return str(group["key_share_holder_group_id"])
 
-    def sign(self, vault_id: str, signers: Sequence[str] = ()) -> list[str]:
+    def sign(
+        self, vault_id: str, signers: Sequence[str] = (), schemes: Sequence[str] = SCHEMES, **fields: Any
+    ) -> list[str]:
         """A signature of each scheme, verified with libraries that have no part in making it; by which
         protocols they were made."""
         protocols = []
-        for scheme in SCHEMES:
+        for scheme in schemes:
             message = f"{scheme} by {' and '.join(signers) or 'anybody'}".encode()
             batch = {
                 "scheme": scheme,
@@ -283,7 +321,7 @@ class Installation:
                 "items": [{"message": message.hex(), "path": "m/0/7"}],
             }
             chosen = {"source_node_ids": [self.node_id(name) for name in signers]} if signers else {}
-            request = self.succeed(vault_id, "Sign", sign=batch, **chosen)
+            request = self.succeed(vault_id, "Sign", sign=batch, **chosen, **fields)
             (made,) = request["signatures"]
             verify(scheme, message, made)
             protocols.append(
@@ -291,9 +329,21 @@ class Installation:
             )
         return protocols
 
-    def succeed(self, vault_id: str, type: str, **fields: Any) -> dict[str, Any]:
-        """The request once it has succeeded."""
-        request_id = self.api.post(f"/vaults/{vault_id}/requests", {"type": type, **fields})["tss_request_id"]
+    def ask(self, vault_id: str, type: str, **fields: Any) -> str:
+        """Create a request, and return its id."""
+        return str(self.api.post(f"/vaults/{vault_id}/requests", {"type": type, **fields})["tss_request_id"])
+
+    def approve(self, name: str, request_id: str) -> None:
+        """Approve a request with the node's own command, as soon as the node has received it."""
+        program = self.programs[name]
+        self.wait_for(f"{name}'s node", lambda: request_id in self.signer(program, name, "requests"))
+        self.signer(program, name, "approve", request_id, "--yes")
+
+    def succeed(self, vault_id: str, type: str, by: Sequence[str] = (), **fields: Any) -> dict[str, Any]:
+        """Create a request, and return it once it has succeeded. by: the holders who approve it by hand."""
+        request_id = self.ask(vault_id, type, **fields)
+        for name in by:
+            self.approve(name, request_id)
 
         def ended() -> dict[str, Any] | None:
             self.processes.check()

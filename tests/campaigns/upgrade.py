@@ -1,8 +1,9 @@
-"""The way from a released version to today's, and back, with real programs of both.
+"""The upgrade from each released version to today's, and the way back, with real programs of both.
 
 A site and three nodes of the released version make a key on Postgres. Then the site goes first and the nodes
 follow one by one, as docs/upgrading.md says; whatever stands in between makes keys, refreshes them and signs
-in every scheme. All of it goes back the same way. Last, the state folder of the released demo is opened.
+in every scheme. Today's features are used, everything goes back by the guide's commands, and is upgraded
+again. Last, the state folder of the released demo is opened.
 
 Ends with 0 where all of that held, with 1 where it did not, and with 2 where the release cannot be had.
 """
@@ -16,7 +17,9 @@ import tempfile
 import time
 from collections.abc import Callable
 from contextlib import closing
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -36,6 +39,7 @@ from tests.services import ServiceError
 
 HOLDERS = ("alice", "bob", "carol")
 OLD_ECDSA = "sign-ecdsa/1"
+_DAY_MS = 86_400_000
 
 
 class Upgrade:
@@ -43,6 +47,9 @@ class Upgrade:
 
     def __init__(self, before: Program, at: Installation, say: Callable[[str], None]) -> None:
         self._before, self._at, self._say = before, at, say
+        # The ECDSA protocol of a quorum in which a released node may sign.
+        self._released_ecdsa = OLD_ECDSA if before.version == "0.1.0" else SIGN_ECDSA
+        self._policy_changes = 0
 
     def run(self) -> None:
         for step in (
@@ -50,15 +57,17 @@ class Upgrade:
             self.the_site_goes_first,
             self.the_nodes_follow,
             self.older_nodes_are_left_out,
+            self.new_features_are_used,
             self.a_node_goes_back,
             self.the_site_goes_back,
+            self.everything_is_upgraded_again,
         ):
             began = time.monotonic()
             step()
             self._say(f"ok  {time.monotonic() - began:6.1f} s  {step.__doc__}")
 
     def everything_is_released(self) -> None:
-        """0.1.0 alone: makes a key, signs"""
+        """the release alone: makes a key, signs"""
         at = self._at
         at.make_site(self._before)
         at.start_site(self._before)
@@ -66,26 +75,30 @@ class Upgrade:
         at.start_nodes(self._before, *HOLDERS)
         self._vault_id, self._group_id = at.key_gen("of the released version", HOLDERS, 2)
         self._root_keys = at.root_keys(self._vault_id)
+        self._creators = at.api.get(f"/vaults/{self._vault_id}/policy")["policy"]["creators"]
         at.sign(self._vault_id)
 
     def the_site_goes_first(self) -> None:
-        """today's site, old nodes, old client: new key, Refresh, signatures"""
-        self._at.start_site(TODAY, client=self._before)
-        self._all_of_it("old nodes", OLD_ECDSA)
+        """today's coordinator, old nodes, old client: new key, PolicyChange, Refresh, signatures"""
+        at = self._at
+        at.start_site(TODAY, client=self._before)
+        self._all_of_it("old nodes", self._released_ecdsa)
+        # Old nodes parse strictly, so they must not be sent the signed request that this field brings.
+        at.sign(self._vault_id, schemes=("ed25519",), external_id="with old nodes")
+        with pytest.raises(Exception, match="software_too_old"):
+            at.ask(self._vault_id, "PolicyChange", policy=self._policy_with_erase())
 
     def the_nodes_follow(self) -> None:
-        """alice's node new, then bob's, then carol's: new key, Refresh, signatures of mixed quorums"""
-        at = self._at
-        at.start_nodes(TODAY, "alice")
-        self._wait_for("alice", TODAY)
+        """alice's node new, then bob's: the same with mixed quorums"""
+        self._start(TODAY, "alice")
         # With the secrets that both made when both were old.
-        self._sign(OLD_ECDSA, "alice", "bob")
-        self._all_of_it("one new node", OLD_ECDSA)
-        self._sign(OLD_ECDSA, "alice", "bob")
-        at.start_nodes(TODAY, "bob")
-        self._wait_for("bob", TODAY)
+        self._sign(self._released_ecdsa, "alice", "bob")
+        self._all_of_it("one new node", self._released_ecdsa)
+        self._sign(self._released_ecdsa, "alice", "bob")
+        self._at.sign(self._vault_id, ("alice", "bob"), ("ed25519",), external_id="with mixed nodes")
+        self._start(TODAY, "bob")
         self._sign(SIGN_ECDSA, "alice", "bob")
-        self._sign(OLD_ECDSA, "bob", "carol")
+        self._sign(self._released_ecdsa, "bob", "carol")
 
     def older_nodes_are_left_out(self) -> None:
         """MIN_SOFTWARE: who is needed and too old is named, the others sign"""
@@ -95,29 +108,73 @@ class Upgrade:
         named = rf"software_too_old: .* {newest} .* carol \({self._before.version}\)\.$"
         with pytest.raises(Exception, match=named):
             at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
-        at.start_nodes(TODAY, "carol")
-        self._wait_for("carol", TODAY)
+        self._start(TODAY, "carol")
         self._all_of_it("new nodes", SIGN_ECDSA)
 
-    def a_node_goes_back(self) -> None:
-        """a store that today's node has used: the released node signs with it"""
-        at = self._at
+    def new_features_are_used(self) -> None:
+        """a signed request and an Erase; then Erase is taken out of the policy and the rules again"""
+        at, vault_id, voters = self._at, self._vault_id, HOLDERS[:2]
         at.start_site(TODAY)
-        at.start_nodes(self._before, "alice")
-        self._wait_for("alice", self._before)
-        self._sign(OLD_ECDSA, "alice", "bob")
+        at.sign(vault_id, schemes=("ed25519",), external_id="with new nodes")
+        group_id = at.group(vault_id, "SigningGroup", HOLDERS[1:], 2)
+        at.succeed(vault_id, "KeyGenFromKeyGroup", source_group_id=self._group_id, target_group_id=group_id)
+        for name in HOLDERS:
+            at.write_policy(name, "PolicyChange", "Erase")
+        at.succeed(vault_id, "PolicyChange", by=voters, policy=self._policy_with_erase())
+        erase = at.succeed(vault_id, "Erase", by=voters, target_group_id=group_id)
+        explain = f"/requests/{erase['tss_request_id']}/explain"
+        at.wait_for("the erasure", lambda: not at.api.get(explain)["waiting_for"])
+        at.succeed(vault_id, "PolicyChange", by=voters, policy={"creators": self._creators})
+        for name in HOLDERS:
+            at.write_policy(name, "PolicyChange")
+            at.wait_for("the policy", partial(self._policy_is_in_force, name))
+
+    def a_node_goes_back(self) -> None:
+        """a store that today's node has used: the released node lists its requests and signs"""
+        at = self._at
+        self._start(self._before, "alice")
+        at.signer(self._before, "alice", "requests", "--all")
+        if self._released_ecdsa == SIGN_ECDSA:
+            self._sign(SIGN_ECDSA, "alice", "bob")
+            return
+        at.sign(self._vault_id, ("alice", "bob"), ("bip340", "ed25519"))
+        self._sign(SIGN_ECDSA, "bob", "carol")
+        # bob's node has run the newer protocol with alice's, and cannot tell this from a downgrade attack.
+        request_id = at.ask(
+            self._vault_id,
+            "Sign",
+            sign={"scheme": "ecdsa", "hash": "sha256", "items": [{"message": "6869", "path": "m/0/7"}]},
+            source_node_ids=[at.node_id("alice"), at.node_id("bob")],
+        )
+        refusals = at.wait_for(
+            "a refusal", lambda: at.api.get(f"/requests/{request_id}/approvals")["refusals"]
+        )
+        assert [each["code"] for each in refusals] == ["protocol_downgrade"], refusals
+        at.api.post(f"/requests/{request_id}/cancel")
 
     def the_site_goes_back(self) -> None:
-        """all nodes released again, today's migrations taken back: signatures"""
+        """all nodes released again, today's migrations taken back: every request is shown, all of it works"""
         at = self._at
         at.start_nodes(self._before, "bob", "carol")
         at.take_migrations_back(self._before, TODAY)
         at.start_site(self._before)
-        self._sign(OLD_ECDSA)
+        self._read_every_request()
+        self._all_of_it("gone back", self._released_ecdsa)
+
+    def everything_is_upgraded_again(self) -> None:
+        """today's coordinator and nodes once more: Refresh, signatures"""
+        self._at.start_site(TODAY)
+        self._start(TODAY, *HOLDERS)
+        self._read_every_request()
+        self._at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
+        self._sign(SIGN_ECDSA)
 
     def _all_of_it(self, name: str, ecdsa: str) -> None:
         at = self._at
         at.key_gen(name, HOLDERS, 2)
+        self._policy_changes += 1
+        change = {"request_lifetime": _DAY_MS - self._policy_changes}
+        at.succeed(self._vault_id, "PolicyChange", by=HOLDERS[:2], policy=change)
         at.succeed(self._vault_id, "Refresh", target_group_id=self._group_id)
         assert at.root_keys(self._vault_id) == self._root_keys
         self._sign(ecdsa)
@@ -127,10 +184,26 @@ class Upgrade:
         protocols = self._at.sign(self._vault_id, signers)
         assert protocols[0] == ecdsa, protocols
 
-    def _wait_for(self, name: str, program: Program) -> None:
-        """The site goes by what the node reported last."""
+    def _policy_with_erase(self) -> dict[str, Any]:
+        return {"creators": {**self._creators, "Erase": ["robot"]}, "erase_grace": 0}
+
+    def _policy_is_in_force(self, name: str) -> bool:
+        return "in force: every signing quorum" in self._at.signer(TODAY, name, "changes", "list")
+
+    def _read_every_request(self) -> None:
+        """Check that the coordinator lists, shows and explains all requests, whichever version made them."""
+        api = self._at.api
+        assert api.get(f"/vaults/{self._vault_id}/requests", limit="50")["data"]
+        for (request_id,) in self._at.sql("SELECT id FROM tss_tssrequest"):
+            assert api.get(f"/requests/{request_id}")["tss_request_id"] == request_id
+            assert api.get(f"/requests/{request_id}/explain")["summary"]
+
+    def _start(self, program: Program, *names: str) -> None:
+        """Restart nodes as `program`, and wait until they have reported that version to the coordinator."""
+        self._at.start_nodes(program, *names)
         query = "SELECT 1 FROM vaults_node WHERE name = %s AND software = %s"
-        self._at.wait_for(f"{name}'s node", lambda: self._at.sql(query, name, program.version))
+        for name in names:
+            self._at.wait_for(f"{name}'s node", partial(self._at.sql, query, name, program.version))
 
 
 def open_demo(before: Program, folder: Path, say: Callable[[str], None]) -> None:
@@ -161,9 +234,9 @@ def check_demo(folder: Path, device: Program = TODAY) -> None:
         root_keys = at.root_keys(vault_id)
         made = {each["curve"]: each["root_pubkey"] for each in record["results"][0]["root_pubkeys"]}
         assert root_keys == made, root_keys
-        at.sign(vault_id)
+        at.sign(vault_id, target_group_id=record["signing_group_id"])
         at.succeed(vault_id, "Refresh", target_group_id=record["main_group_id"])
-        at.sign(vault_id)
+        at.sign(vault_id, target_group_id=record["signing_group_id"])
         assert at.root_keys(vault_id) == root_keys
         at.start_wallet_signer(TODAY)
         for program in (device, TODAY):
@@ -194,26 +267,28 @@ def main() -> int:
     parser = argparse.ArgumentParser(
         prog="bin/upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--release", choices=RELEASES, default=[*RELEASES][-1], help="where the way begins")
+    parser.add_argument("--release", choices=RELEASES, help="upgrade from this release only (default: each)")
     parser.add_argument(
         "--save-state", type=Path, metavar="FILE", help="only write a small state of the release (.tar.xz)"
     )
     options = parser.parse_args()
+    if options.save_state and not options.release:
+        parser.error("--save-state needs --release")
 
     def say(line: str) -> None:
         print(line, flush=True)
 
     began = time.monotonic()
     try:
-        before = released(options.release)
         if options.save_state:
-            save_state(before, options.save_state)
+            save_state(released(options.release), options.save_state)
             return 0
-        say(f"From {before.version} ({RELEASES[before.version][:7]}) to today's, and back:")
-        with tempfile.TemporaryDirectory(prefix="quorate-upgrade-") as folder:
-            with on_postgres(Path(folder, "production")) as at:
-                Upgrade(before, at, say).run()
-            open_demo(before, Path(folder, "demo"), say)
+        for before in map(released, [options.release] if options.release else RELEASES):
+            say(f"From {before.version} ({RELEASES[before.version][:7]}) to today's, and back:")
+            with tempfile.TemporaryDirectory(prefix="quorate-upgrade-") as folder:
+                with on_postgres(Path(folder, "production")) as at:
+                    Upgrade(before, at, say).run()
+                open_demo(before, Path(folder, "demo"), say)
     except (Missing, ServiceError) as error:
         print(f"bin/upgrade: {error}", file=sys.stderr)
         return 2

@@ -1,4 +1,4 @@
-"""Drives a live service with the vendor's own SDK: `python -m tests.sdk create`, `introduce`, `new_vault`,
+"""Drives a live service with Cobo's own SDK: `python -m tests.sdk create`, `introduce`, `new_vault`,
 `share` or `webhooks`.
 
 Run by the Python of an SDK's virtual environment, with parameters as JSON on standard input (`Client` and

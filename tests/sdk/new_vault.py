@@ -12,7 +12,7 @@ class NewVault(Client):
         self.request(vault_id, "KeyGen", main, "key_gen")
         signing = self.group(vault_id, ["alice", "service"], 2, "signing", "SigningGroup")
         self.request(vault_id, "KeyGenFromKeyGroup", signing, "signing_key", main)
-        recovery = self.group(vault_id, ["carol", "erin"], 2, "recovery", "RecoveryGroup")
+        recovery = self.group(vault_id, ["service", "erin"], 2, "recovery", "RecoveryGroup")
         self.request(vault_id, "KeyGenFromKeyGroup", recovery, "recovery_key", main)
         new_main = self.group(vault_id, ["alice", "dave"], 2, "new_main")
         self.request(vault_id, "Recovery", new_main, "recovered", recovery)
