@@ -252,7 +252,9 @@ def test_r16_a_role_change_is_in_force_when_the_old_main_group_has_stopped(with_
 
 def test_a_roster_that_is_not_the_certified_one_confirms_nothing(keyed: World) -> None:
     keyed.approve(change_policy(keyed, erase_grace=1), "a", "b")
-    easier = replace(keyed.mailbox.groups[GROUP].manifest, threshold=3).encode().decode()
+    keyed.announce("b")
+    # With a higher epoch, the roster would also stand for sets that the coordinator hides.
+    easier = replace(keyed.mailbox.groups[GROUP].manifest, epoch=9).encode().decode()
     keyed.mailbox.tamper_policies = lambda _, news: news["groups"][0].update(manifest=easier)
     keyed.announce("a")
     assert "in force" not in keyed.command("a", "changes", "list").output
