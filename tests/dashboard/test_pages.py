@@ -47,6 +47,7 @@ def pages(request: TssRequest) -> Iterator[str]:
     yield from (reverse(f"admin:{name}") for name in PLAIN)
     yield from (reverse(f"admin:{name}", args=[request.id]) for name in OF_A_REQUEST)
     yield from (reverse(f"admin:{name}", args=[request.vault_id]) for name in OF_A_VAULT)
+    yield reverse("admin:group", args=[request.vault_id, request.target_group_id])
 
 
 def everything() -> str:
@@ -70,7 +71,8 @@ def test_looking_at_every_page_changes_nothing(keyed: Site, ann: Browser, root: 
     # None is forgotten here when one is added.
     framework = {each.name for each in AdminSite.get_urls(admin.site) if isinstance(each, URLPattern)}
     ours = {each.name for each in admin.site.get_urls() if isinstance(each, URLPattern)} - framework
-    assert {*PLAIN, *OF_A_REQUEST, *OF_A_VAULT} - {"index"} == ours - {"request_signed"}  # of payments alone
+    listed = {*PLAIN, *OF_A_REQUEST, *OF_A_VAULT, "group"}
+    assert listed - {"index"} == ours - {"request_signed"}  # of payments alone
     for model in admin.site._registry:
         label = f"admin:{model._meta.app_label}_{model._meta.model_name}"
         addresses.append(reverse(f"{label}_changelist"))

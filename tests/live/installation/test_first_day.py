@@ -111,8 +111,10 @@ class Person:
 
     def follows_to_the_node(self, link):
         # Three people's nodes are on this one machine, so the pages cannot all have the port of the link.
-        path = re.fullmatch(r"http://127\.0\.0\.1:47113(/.+)", link)[1]
-        # The link has no session. The closed page continues it in the session that the browser remembers.
+        self.opens_on_the_node(re.fullmatch(r"http://127\.0\.0\.1:47113(/.+)", link)[1])
+
+    def opens_on_the_node(self, path):
+        # The path has no session. The closed page continues it in the session that the browser remembers.
         assert self.node.page.goto(self.node.origin + path, wait_until="commit").status == 403
         self.node.page.wait_for_url(re.compile("/session/"))
         self.node.expect_fault("403")
@@ -129,7 +131,7 @@ class Person:
 
     def words(self):
         """What they read out on the telephone."""
-        self.node.open("/holders")
+        self.opens_on_the_node("/holders")
         return self.node.page.get_by_role("region", name="Your own words").locator(".words").inner_text()
 
     def keep(self, step, at=None):
@@ -225,7 +227,7 @@ def _compare_words(person, others):
     for other in others:
         said = other.words()
         assert len(said.split()) == 12
-        person.node.open("/holders")
+        person.opens_on_the_node("/holders")
         section = person.node.page.get_by_role("region", name=other.name.title())
         expect(section.locator(".words")).to_have_text(said)
         person.keep("compare", person.node)
@@ -248,7 +250,7 @@ def _let_passkey_approve(person):
 
 def _be_written_to(person):
     page = person.node.page
-    person.node.open("/")
+    person.opens_on_the_node("/")
     page.get_by_role("link", name="Messages").click()
     page.get_by_label("Address").fill(person.app.url)
     person.keep("messages", person.node)
