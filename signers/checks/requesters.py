@@ -27,7 +27,7 @@ class Requester:
 
     api_key: str = ""
     external_id: str = ""
-    problem: str = "it came without an API client's signed request that has an `external_id`"
+    problem: str = "no API client signed it with an `external_id`"
 
     def __str__(self) -> str:
         if self.api_key:

@@ -30,7 +30,7 @@ from signers.store.requests import (
 )
 from signers.store.store import Store
 from signers.store.unsent import REFUSAL
-from signers.vault import duplicates, notices, standing
+from signers.vault import notices, standing
 from signers.vault.describe import describe
 from signers.vault.introducing import Introducing
 from signers.vault.runner import Runner
@@ -90,10 +90,10 @@ class Decisions:
             return False
         if not checked.voter or not checked.by_passkey:
             return False
-        # The coordinator's page does not show this node's warning, so the holder has to come here.
-        if duplicates.warnings(self._store, checked.intent):
-            return False
-        self._approve(checked, PASSKEY)
+        with self._store.database.transaction():
+            self._approve(checked, PASSKEY)
+            # The coordinator's page does not show this node's warnings.
+            notices.approved_by_rule(self._store, checked.intent)
         return True
 
     def approve_by_code(self, checked: CheckedRequest) -> None:

@@ -75,11 +75,9 @@ def write_rule(world: World, action: str) -> None:
     (world.state("a") / "policy.toml").write_text(f"version = 2\n[[rule]]\n{rule}")
 
 
-@pytest.mark.parametrize("action", ["ask", "passkey"])
-def test_a_phone_does_not_approve_a_double_payment(keyed: World, monkeypatch, action: str) -> None:
+def test_a_code_does_not_approve_a_double_payment(keyed: World, monkeypatch) -> None:
     node, device, phone = keyed.nodes["a"], Authenticator(), Phone(keyed, monkeypatch)
     node.add_passkey(device.credential("blue key"))
-    write_rule(keyed, action)
     first, second = pay(keyed, 1), pay(keyed, 2)
     # Both codes arrive before either request is approved, so neither notification has a warning.
     assert ["Code " in each for each in phone.news()] == [True, True]
@@ -92,12 +90,16 @@ def test_a_phone_does_not_approve_a_double_payment(keyed: World, monkeypatch, ac
     assert "it may be a double payment" in second.refusals[keyed.node_id("a")][1]
 
 
-def test_the_holder_hears_of_a_double_payment_that_a_rule_approved(keyed: World, monkeypatch) -> None:
-    phone = Phone(keyed, monkeypatch)
-    write_rule(keyed, "auto")
-    pay(keyed, 1)
-    assert phone.news() == []
-    second = pay(keyed, 2)
-    (notice,) = phone.news()
+@pytest.mark.parametrize("action", ["auto", "passkey"])
+def test_the_holder_hears_of_a_double_payment_that_a_rule_approved(keyed: World, monkeypatch, action) -> None:
+    device, phone = Authenticator(), Phone(keyed, monkeypatch)
+    keyed.nodes["a"].add_passkey(device.credential("blue key"))
+    write_rule(keyed, action)
+    first, second = pay(keyed, 1), pay(keyed, 2)
+    texts = phone.news()
+    for request in (first, second):
+        keyed.mailbox.vote(request, vote(keyed, request, device))
+        texts += phone.news()
+    (notice,) = (each for each in texts if WARNING in each)
     assert f"Your rule has approved request {second.intent.request_id}" in notice
     assert WARNING in notice

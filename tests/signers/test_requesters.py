@@ -73,7 +73,7 @@ def refusal(world, request):
 
 
 def test_r35_a_rule_with_requesters_approves_only_what_they_signed(vault):
-    assert "without an API client's signed request" in refusal(vault, unsigned(vault, signing(FIRST)))
+    assert "no API client signed it" in refusal(vault, unsigned(vault, signing(FIRST)))
     assert f"API key {ApiClient(2).key}" in refusal(vault, asked(vault, FIRST, ApiClient(2)))
     assert "external_id: is required" in refusal(vault, asked(vault, FIRST, external_id=None))
     assert "had expired" in refusal(vault, asked(vault, FIRST, age=DAY))
