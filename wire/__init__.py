@@ -1,6 +1,6 @@
-"""What coordinator and signer nodes must agree on, byte for byte.
+"""Signed objects and message formats on which the coordinator and the signer nodes must agree byte for byte.
 
-Holder cards, manifests, intents, approvals, envelopes and the node API's request signature. Both sides import
-this package; it imports only `mpc.encoding` and libraries, keeps no state and does no I/O. docs/protocol.md
-is its specification in prose.
+The package defines holder cards, manifests, intents, approvals, policies, envelopes and request signatures.
+Both sides import it. It imports only the other pure packages and libraries, keeps no state and does no I/O.
+docs/protocol.md is its specification in prose.
 """

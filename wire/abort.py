@@ -1,4 +1,4 @@
-"""The body of an ABORT envelope: why a participant left a ceremony."""
+"""The body of an ABORT envelope, which states why a participant left a ceremony."""
 
 from dataclasses import dataclass
 from typing import Annotated
@@ -16,10 +16,14 @@ _PROOF = Form(
 
 @dataclass(frozen=True)
 class Abort(Record):
-    """code: stable; message: for people, no secrets; blamed: index of the participant at fault or 0; proof:
-    two different announcements that it signed in one session (mpc.ecdsa_messages), or nothing.
+    """A participant's reason for leaving a ceremony.
 
-    Without a proof the sender's word only: the coordinator steers retries by it (R21).
+    `code` is a stable error code, and `message` is text for people that contains no secrets. `blamed` is the
+    index of the participant at fault, or 0. `proof` is empty, or holds two different announcements that the
+    blamed participant signed in one session (`mpc.ecdsa_messages`).
+
+    Without a proof, the blame is only the sender's claim. The coordinator uses it to choose the participants
+    of a retry (R21).
     """
 
     NAME, VERSION, MAX_BYTES = "abort", 1, 4096
@@ -27,5 +31,5 @@ class Abort(Record):
     code: Annotated[str, text(max_length=64)]
     message: Annotated[str, text(max_length=500, empty=True)]
     blamed: Annotated[int, integer(high=MAX_PARTICIPANTS)] = 0
-    # Software 0.1 does not know it, and signs by no protocol that has one.
+    # Release 0.1 does not know this field, and runs no signing protocol that produces such a proof.
     proof: Annotated[tuple[bytes, ...], _PROOF] = ()

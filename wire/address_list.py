@@ -1,6 +1,7 @@
-"""The addresses at which a vault is paid, in the order in which people use them.
+"""Lists of a vault's receiving addresses, and validation of the query that selects them.
 
-Site and nodes compute them alike from the root keys, so that a person can compare (R3); nobody stores them.
+The coordinator and the nodes derive the addresses from the root keys in the same way, so that a person can
+compare them (R3). The addresses are never stored.
 """
 
 import re
@@ -21,17 +22,19 @@ from wire.fields import WireError
 DEFAULT_COUNT, MAX_COUNT = 20, 100
 COSMOS_PREFIX = "cosmos"
 _PREFIX = re.compile(r"[a-z][a-z0-9]{0,19}")
-# Chains built with Cosmos' software whose accounts are those of Ethereum: an address of the usual kind takes
-# money there, and no key can spend it.
+# These Cosmos SDK chains derive their accounts as Ethereum does. An ordinary Cosmos address can receive money
+# there, but no key can spend that money.
 _LIKE_ETHEREUM = frozenset({"canto", "crc", "dym", "evmos", "haqq", "inj"})
 
 
 @dataclass(frozen=True)
 class Kind:
-    """One kind of address of a chain.
+    """One type of address on a chain, such as P2WPKH on Bitcoin.
 
-    path: what its addresses lie below, on Bitcoin after a step that is 0 for them and 1 for change;
-    script: of an output descriptor, with {} in place of the key; rule: of mpc.xpub.
+    `path` is the derivation path of the addresses' parent key. On Bitcoin one more step follows it: 0 for
+    receiving addresses and 1 for change. `address` turns a public key into an address. `rule` is the
+    derivation rule (`mpc.xpub`). `script` is the template of an output descriptor, with {} in place of the
+    key.
     """
 
     path: tuple[int, ...]
@@ -56,8 +59,8 @@ def _bitcoin(network: addresses.Bitcoin) -> dict[str, Kind]:
 
 
 _SOLANA = Kind((44, 501), b58encode, ED25519.name)
-# Chain -> type -> kind; the first type is the default. Where scripts do not tell types apart, they are named
-# after the scheme that signs.
+# The address types of each chain, by name. The first type is the default. On chains without script types, a
+# type is named after its signature scheme.
 KINDS: Mapping[str, Mapping[str, Kind]] = {
     "btc": _bitcoin(addresses.MAIN),
     "btc-test": _bitcoin(addresses.TEST),
@@ -71,10 +74,11 @@ KINDS: Mapping[str, Mapping[str, Kind]] = {
 
 @dataclass(frozen=True, kw_only=True)
 class Wanted:
-    """Which addresses; "" stands for what is usual.
+    """A query for a range of a vault's addresses. An empty string selects the default.
 
-    path: what they lie below, m/...; prefix: of a Cosmos chain; first: the first one's number. Raises
-    WireError, whose fields are those of the API's query: chain, type, path, prefix, from, count.
+    `path` is the derivation path of the parent key (m/...), `prefix` is the Bech32 prefix of a Cosmos chain,
+    and `first` is the index of the first address. Invalid values raise `WireError` with the name of the API's
+    query parameter: chain, type, path, prefix, from or count.
     """
 
     chain: str
@@ -101,7 +105,10 @@ class Wanted:
             raise WireError("from", f"numbers end with {HARDENED - 1}")
 
     def kind(self) -> Kind:
-        """Raises WireError path."""
+        """Return the selected address type with the query's prefix and path applied.
+
+        Raises `WireError` for an invalid path.
+        """
         kinds = KINDS[self.chain]
         kind = kinds[self.type or next(iter(kinds))]
         if self.prefix:
@@ -112,30 +119,34 @@ class Wanted:
             path = parse_path(self.path)
         except InvalidParameters as error:
             raise WireError("path", error.detail) from None
-        # Below it come at most two.
+        # Up to two more steps follow this path: the branch and the index.
         if len(path) > MAX_STEPS - 2:
             raise WireError("path", f"must have at most {MAX_STEPS - 2} steps")
         return replace(kind, path=path)
 
 
-def address_list(roots: Iterable[ExtendedPublicKey], wanted: Wanted) -> dict[str, Any]:
-    """What the site answers and nodes print. Raises WireError, also where no root key is of the chain's
-    curve."""
-    kind = wanted.kind()
-    root = next((each for each in roots if each.curve == kind.curve), None)
+def address_list(roots: Iterable[ExtendedPublicKey], query: Wanted) -> dict[str, Any]:
+    """Derive the queried addresses and descriptors, as the API returns them and nodes print them.
+
+    Raises `WireError` for an invalid path, or if no root key is on the chain's curve.
+    """
+    address_type = query.kind()
+    root = next((key for key in roots if key.curve == address_type.curve), None)
     if root is None:
-        raise WireError("chain", f"the vault has no key on {kind.curve}, which {wanted.chain} needs")
-    above = replace(root, rule=kind.rule).derive(kind.path)
-    known, path, parent = [], kind.path, above
-    if kind.network:
-        known = descriptors(kind.script, root, above, kind.path, kind.network.xpub)
-        path, parent = (*path, 0), above.child(0)
+        raise WireError("chain", f"the vault has no key on {address_type.curve}, which {query.chain} needs")
+    account_key = replace(root, rule=address_type.rule).derive(address_type.path)
+    output_descriptors, path, parent = [], address_type.path, account_key
+    if address_type.network:
+        output_descriptors = descriptors(
+            address_type.script, root, account_key, address_type.path, address_type.network.xpub
+        )
+        path, parent = (*path, 0), account_key.child(0)
     return {
-        "chain": wanted.chain,
-        "type": wanted.type or next(iter(KINDS[wanted.chain])),
-        "descriptors": known,
+        "chain": query.chain,
+        "type": query.type or next(iter(KINDS[query.chain])),
+        "descriptors": output_descriptors,
         "addresses": [
-            {"path": path_text((*path, number)), "address": kind.address(parent.child(number).key)}
-            for number in range(wanted.first, wanted.first + wanted.count)
+            {"path": path_text((*path, index)), "address": address_type.address(parent.child(index).key)}
+            for index in range(query.first, query.first + query.count)
         ],
     }

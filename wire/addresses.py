@@ -1,4 +1,4 @@
-"""From a public key to its address on each chain. Keys of secp256k1 have 33 bytes."""
+"""Conversion of public keys to addresses on each chain. A secp256k1 key is passed compressed, as 33 bytes."""
 
 from dataclasses import dataclass, replace
 
@@ -16,9 +16,10 @@ _HASH160 = 20
 
 @dataclass(frozen=True)
 class Bitcoin:
-    """What the networks of Bitcoin write differently.
+    """The address parameters of one Bitcoin network.
 
-    coin: SLIP-0044; segwit: before the 1 of BIP 173; key_hash, script_hash, xpub: versions in Base58Check.
+    `coin` is the SLIP-0044 coin type, and `segwit` is the human-readable part of BIP 173. `key_hash`,
+    `script_hash` and `xpub` are Base58Check version bytes.
     """
 
     coin: int
@@ -46,12 +47,12 @@ def p2wpkh(key: bytes, network: Bitcoin = MAIN) -> str:
 
 
 def p2tr(key: bytes, network: Bitcoin = MAIN) -> str:
-    """Without scripts (BIP 86)."""
+    """Return the Taproot address of a key that has no script tree (BIP 86)."""
     return bitcoin(script.p2tr(key), network)
 
 
 def bitcoin(output: bytes, network: Bitcoin) -> str:
-    """Of an output's script; "" for one that is no address's."""
+    """Return the address of an output script, or "" if the script has no address."""
     for version, frame in (
         (network.key_hash, script.TO_KEY_HASH),
         (network.script_hash, script.TO_SCRIPT_HASH),
@@ -59,7 +60,8 @@ def bitcoin(output: bytes, network: Bitcoin) -> str:
         hash = output.removeprefix(frame[0]).removesuffix(frame[1])
         if len(hash) == _HASH160 and hash.join(frame) == output:
             return b58encode_check(version + hash)
-    # Later versions, and other sizes, are free for everybody to take until Bitcoin gives them a meaning.
+    # Outputs with a later witness version or another size get no address: anyone can spend them until Bitcoin
+    # defines their meaning.
     if output[:2] in (b"\0\x14", b"\0\x20", b"\x51\x20") and len(output) == 2 + output[1]:
         return segwit_address(network.segwit, output[0] and 1, output[2:])
     return ""
@@ -70,11 +72,12 @@ def ethereum(key: bytes) -> str:
 
 
 def evm_address(account: bytes) -> str:
-    """20 bytes as people read them: with the mixed-case checksum of EIP-55."""
+    """Format a 20-byte account as an address with the mixed-case checksum of EIP-55."""
     text = account.hex()
     digits = hash_message("keccak256", text.encode()).hex()
     return "0x" + "".join(
-        letter.upper() if int(digit, 16) > 7 else letter for letter, digit in zip(text, digits, strict=False)
+        character.upper() if int(digit, 16) > 7 else character
+        for character, digit in zip(text, digits, strict=False)
     )
 
 
@@ -87,5 +90,5 @@ def cosmos(key: bytes, prefix: str) -> str:
 
 
 def evm_account(key: bytes) -> bytes:
-    """The last 20 bytes of the Keccak hash of x || y (Yellow Paper, appendix F)."""
+    """Return a key's EVM account: the last 20 bytes of Keccak(x || y) (Yellow Paper, appendix F)."""
     return hash_message("keccak256", PublicKey(key).format(compressed=False)[1:])[-20:]

@@ -1,7 +1,8 @@
-"""The anchor: what a node pins about a key before it joins it (R6).
+"""The trust anchor: the facts about a vault that a node pins before it joins the vault (R6).
 
-An existing holder exports it from its own store; the joining node's operator compares the twelve words with
-that holder and pins it. The chain of certificates is then checked from `certificate_hash` on.
+An existing holder exports the anchor from its own store. The operator of the joining node compares the
+anchor's fingerprint with that holder and pins the anchor. The node then verifies the chain of certificates,
+starting at `certificate_hash`.
 """
 
 from dataclasses import dataclass
@@ -18,9 +19,13 @@ _TAG, _VAULT_TAG = "quorate/anchor/v1", "quorate/vault-words/v1"
 
 @dataclass(frozen=True)
 class Anchor(Record):
-    """certificate_hash: of the KeyGen certificate, 32 bytes; root_keys: one a curve; policy_hash: of the
-    vault's policy now, 32 bytes (R12); main_group_id: of the group that is Main now; main_since: not-before
-    of the request that made it Main, Unix milliseconds: an earlier one says nothing any more (R16)."""
+    """A vault's trust anchor.
+
+    `certificate_hash` is the hash of the KeyGen certificate, and `root_keys` has one key per curve.
+    `policy_hash` identifies the vault's current policy (R12), and `main_group_id` its current Main group.
+    `main_since` is the `not_before` time of the request that made this group Main, in Unix milliseconds.
+    Earlier role changes no longer count (R16).
+    """
 
     NAME, VERSION, MAX_BYTES = "anchor", 1, 1 << 16
 
@@ -33,10 +38,16 @@ class Anchor(Record):
     main_since: Time
 
     def words(self) -> str:
-        """Twelve words of BIP 39's English list for the first 128 bits of its hash, to compare by voice."""
+        """Return the anchor's fingerprint, for comparison by voice.
+
+        The fingerprint is the first 128 bits of the anchor's hash, as 12 words of the English BIP 39 list.
+        """
         return Mnemonic("english").to_mnemonic(tagged_hash(_TAG, self.encode())[:16])
 
     def vault_words(self) -> str:
-        """Twelve for the vault's first certificate: on all nodes the same, for as long as the vault lives."""
-        named = (self.organisation_id.encode(), self.vault_id.encode(), self.certificate_hash)
-        return Mnemonic("english").to_mnemonic(tagged_hash(_VAULT_TAG, *named)[:16])
+        """Return the fingerprint of the vault's first certificate, as 12 BIP 39 words.
+
+        Unlike the anchor's fingerprint, it is the same on all nodes for the whole life of the vault.
+        """
+        parts = (self.organisation_id.encode(), self.vault_id.encode(), self.certificate_hash)
+        return Mnemonic("english").to_mnemonic(tagged_hash(_VAULT_TAG, *parts)[:16])

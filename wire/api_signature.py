@@ -24,7 +24,10 @@ def is_signed_by(public_key: bytes, signature: bytes, message: bytes) -> bool:
 
 
 def _secp256k1(public_key: bytes, signature: bytes, digest: bytes) -> bool:
-    """Verify DER with a low s. One signature has one encoding, or a replay could pass for a new request."""
+    """Verify a strict DER signature with a low s.
+
+    A signature must have only one encoding. Otherwise a replay could pass for a new request.
+    """
     if not 8 <= len(signature) <= MAX_SIGNATURE:
         return False
     try:

@@ -1,4 +1,4 @@
-"""A holder's decision about an intent, signed by its node key (R9)."""
+"""A holder's decision about an intent, signed with the holder's node key (R9)."""
 
 from dataclasses import dataclass
 from typing import Annotated
@@ -7,7 +7,8 @@ from mpc.encoding import tagged_hash
 from wire.record import Hash, Signature, Time, text
 from wire.signatures import Signed
 
-# A rejection ends the request; a withdrawal takes the holder's own approval back. Both bind its node (R13).
+# A rejection ends the request. A withdrawal takes back the holder's own approval. Both are binding for the
+# node that signed them (R13).
 APPROVE, REJECT, WITHDRAW = "approve", "reject", "withdraw"
 DECISIONS = (APPROVE, REJECT, WITHDRAW)
 _TAG = "quorate/approval/v1"
@@ -15,9 +16,10 @@ _TAG = "quorate/approval/v1"
 
 @dataclass(frozen=True)
 class Approval(Signed):
-    """A node approval: digest (32 bytes), decision, approver, time (Unix milliseconds), Ed25519 signature.
+    """A node's signed approval, rejection or withdrawal for the intent with this `digest`.
 
-    `reason` is what the holder says about a rejection or withdrawal; it is signed too, free text for people.
+    `time` is in Unix milliseconds. `reason` is the holder's free text about a rejection or withdrawal, and
+    the Ed25519 signature covers it too.
     """
 
     NAME, VERSION = "approval", 1

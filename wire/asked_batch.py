@@ -1,6 +1,7 @@
-"""The `sign` field of an API request, and the batch that an intent has for it.
+"""Parser for the `sign` field of an API request, which it converts to the batch of an intent.
 
-The coordinator uses this to build an intent, and a node to check that the intent is what the client signed.
+The coordinator uses this module to build an intent. A node uses it to check that the intent matches what the
+API client signed.
 """
 
 from collections.abc import Iterable
@@ -22,14 +23,14 @@ from wire.intent import ExpectedKey
 from wire.payloads import completed
 from wire.record import Form, HexHash, Record, several, text
 
-# Of a step /2147483647.
+# The longest step, "/2147483647", has 11 characters.
 _MAX_PATH = 11 * (MAX_STEPS + 1)
-# More than an intent holds: PSBTs become smaller.
+# This is more than an intent can hold, because PSBTs are reduced in size before they enter the intent.
 _MAX_TEXT = 1 << 20
 
 
 def _path(fields: Fields, name: str) -> tuple[int, ...]:
-    """As text, like m/0/7."""
+    """Parse a field that holds a derivation path as text, such as m/0/7."""
     try:
         return parse_path(fields.text(name, max_length=_MAX_PATH, empty=True) or "m")
     except InvalidParameters as error:
@@ -46,7 +47,10 @@ class _Tweak(Record):
 
 @dataclass(frozen=True)
 class _Item(BatchItem):
-    """What is left out has its default; the message has none, for an empty one can be signed too."""
+    """A batch item as an API client sends it.
+
+    Omitted fields take their defaults. `message` has no default, because an empty message can be signed too.
+    """
 
     DEFAULTS = True
 
@@ -61,7 +65,11 @@ class _AskedBatch(Batch):
 
 @dataclass(frozen=True)
 class _Payload(Record):
-    """data: in hex, with 0x or without; a PSBT also in Base64, and typed data as JSON, as wallets have it."""
+    """A payload as an API client sends it.
+
+    `data` is hex, with or without 0x. A PSBT may also be Base64 and typed data may also be JSON, because
+    wallets produce these formats.
+    """
 
     DEFAULTS = True
 
@@ -70,7 +78,7 @@ class _Payload(Record):
     path: Annotated[tuple[int, ...], Form(_path, list)] = ()
 
     def payload(self, path: str) -> Payload:
-        """As the intent has it. path: of this object."""
+        """Convert the input to the payload of an intent. `path` locates this object in error messages."""
         data = self.data.removeprefix("0x")
         if self.kind == PSBT:
             try:
@@ -84,7 +92,11 @@ class _Payload(Record):
 
 @dataclass(frozen=True)
 class _Payloads(Record):
-    """scheme: "" where PSBTs say it; hash: of raw ones alone, the others have that of their chain."""
+    """A list of payloads as an API client sends it.
+
+    `scheme` may be empty if all payloads are PSBTs, which imply it. `hash` is needed only for raw payloads,
+    because the other kinds use the hash function of their chain.
+    """
 
     DEFAULTS = True
 
@@ -100,18 +112,18 @@ class _Payloads(Record):
 
 
 def read_batch(value: Json) -> Batch:
-    """Read `sign` as a client writes it: items, or payloads that are to become items. Raises WireError."""
+    """Parse the `sign` field of an API request, which has either items or payloads. Raises `WireError`."""
     fields = GivenFields(value, "sign")
     if not fields.has("payloads"):
         return Batch.from_json(_AskedBatch.from_fields(fields).to_json(), "sign")
-    asked = _Payloads.from_fields(fields)
-    payloads = (each.payload(f"sign.payloads[{at}]") for at, each in enumerate(asked.payloads))
-    return Batch(asked.scheme, asked.hash, (), tuple(payloads))
+    parsed = _Payloads.from_fields(fields)
+    payloads = (payload.payload(f"sign.payloads[{index}]") for index, payload in enumerate(parsed.payloads))
+    return Batch(parsed.scheme, parsed.hash, (), tuple(payloads))
 
 
-def resolved(asked: Batch, expected: Iterable[ExpectedKey]) -> Batch:
+def resolved(requested: Batch, expected: Iterable[ExpectedKey]) -> Batch:
     """Return the batch with the items that its payloads give for these root keys. Raises WireError."""
-    batch = _described(asked, expected)
+    batch = _described(requested, expected)
     root = root_of(expected, batch)
     if not batch.payloads:
         return batch
@@ -130,15 +142,18 @@ def root_of(expected: Iterable[ExpectedKey], batch: Batch) -> ExtendedPublicKey:
 
 
 def _described(batch: Batch, expected: Iterable[ExpectedKey]) -> Batch:
-    """Add what a PSBT may leave out: the paths of the vault's keys, and the scheme, which the first sets."""
+    """Add what PSBT payloads may omit: the paths of the vault's keys, and the signature scheme.
+
+    If the batch has no scheme, the first PSBT determines it.
+    """
     scheme, payloads = batch.scheme, [*batch.payloads]
-    for at, payload in enumerate(payloads):
+    for index, payload in enumerate(payloads):
         if payload.kind != PSBT:
             continue
         root = root_of(expected, replace(batch, scheme=ECDSA))
         try:
-            payloads[at] = replace(payload, data=with_paths(payload.data, root))
-            scheme = scheme or scheme_for(payloads[at].data, root)
+            payloads[index] = replace(payload, data=with_paths(payload.data, root))
+            scheme = scheme or scheme_for(payloads[index].data, root)
         except Unreadable as error:
-            raise WireError(f"sign.payloads[{at}].data", str(error)) from None
+            raise WireError(f"sign.payloads[{index}].data", str(error)) from None
     return replace(batch, scheme=scheme, payloads=tuple(payloads))

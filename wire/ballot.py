@@ -1,7 +1,7 @@
-"""Whose vote is complete: each holder's needs the signatures that its card asks for (R7, R9).
+"""Checks that a holder's vote has every signature that the holder's card requires (R7, R9).
 
-Coordinator and nodes count with the same functions. Every vote needs the node's signature; a card with the
-method `passkey` or `both` asks for a passkey's as well.
+The coordinator and the nodes count votes with the same functions. Every vote needs the node's signature. A
+card with the method `passkey` or `both` also requires a passkey signature.
 """
 
 from collections.abc import Collection, Mapping
@@ -15,21 +15,24 @@ from wire.passkey import PasskeyApproval
 
 
 def holder_cards(manifest: Manifest, source_manifest: Manifest | None) -> dict[str, HolderCard]:
-    """Node id -> card of everybody who may decide; of a holder that is in both rosters, the newer one."""
+    """Return the cards of all holders of the source and target groups, by node id.
+
+    For a holder that is in both rosters, the card with the higher version is used.
+    """
     cards: dict[str, HolderCard] = {}
     for roster in (source_manifest, manifest):
         for card in roster.holders if roster is not None else ():
-            known = cards.get(card.node_id)
-            if known is None or card.version >= known.version:
+            previous = cards.get(card.node_id)
+            if previous is None or card.version >= previous.version:
                 cards[card.node_id] = card
     return cards
 
 
 def verify_passkey(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, HolderCard]) -> int:
-    """Whether a passkey vote is about this request and by a credential of its holder; its counter.
+    """Verify that a passkey vote is for `digest` and signed by a passkey on its holder's card.
 
-    Raises PasskeyError: passkey_of_other_request, unknown_approver, unknown_credential, and those of
-    PasskeyApproval.verify.
+    Return the signature counter. Raises `PasskeyError` with the code passkey_of_other_request,
+    unknown_approver or unknown_credential, or with a code of `PasskeyApproval.verify`.
     """
     if vote.digest != digest:
         raise PasskeyError(
@@ -46,7 +49,11 @@ def verify_passkey(vote: PasskeyApproval, digest: bytes, cards: Mapping[str, Hol
 def check_passkey(
     vote: PasskeyApproval, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
 ) -> int:
-    """As `verify_passkey`, and an approval lies within the request's life, else passkey_out_of_time."""
+    """Verify a passkey vote as `verify_passkey` does, and check the time of an approval.
+
+    Raises `PasskeyError` with the code passkey_out_of_time if an approval lies outside the request's
+    lifetime.
+    """
     counter = verify_passkey(vote, digest, cards)
     if vote.decision == APPROVE and not intent.not_before <= vote.time <= intent.expires:
         raise PasskeyError(
@@ -58,9 +65,9 @@ def check_passkey(
 def complete(
     cards: Mapping[str, HolderCard], by_node: Collection[str], by_passkey: Collection[str]
 ) -> frozenset[str]:
-    """Holders with every signature that their card asks for.
+    """Return the node ids of the holders whose approval has every signature that their card requires.
 
-    by_node, by_passkey: node ids of holders with a valid approval of that kind.
+    `by_node` and `by_passkey` are the node ids of the holders with a valid approval of that kind.
     """
     return frozenset(
         node_id

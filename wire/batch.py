@@ -1,4 +1,4 @@
-"""What a Sign request signs: the `sign` member of its intent (R8, R18)."""
+"""The batch of messages that a Sign request signs, which is the `sign` field of its intent (R8, R18)."""
 
 from dataclasses import dataclass, replace
 from typing import Annotated
@@ -24,7 +24,7 @@ from wire.opaque import opaque
 from wire.record import Form, Record, data, integers, several, text
 
 ECDSA, BIP340, ED25519 = "ecdsa", "bip340", "ed25519"
-# Ed25519 with the keys that wallets of that vendor have below a root (mpc.xpub).
+# Ed25519 with the rule by which Cobo's wallets derive child keys (`mpc.xpub`).
 ED25519_COBO = "ed25519-cobo"
 PROTOCOLS = {
     ECDSA: SIGN_ECDSA,
@@ -32,12 +32,13 @@ PROTOCOLS = {
     ED25519: SIGN_ED25519,
     ED25519_COBO: SIGN_ED25519_COBO,
 }
-# Of all messages of a batch together, and of all payloads: whoever approves has to be able to look at them.
+# This limit applies to all messages of a batch together, and separately to all its payloads. Approvers must
+# be able to review them.
 MAX_MESSAGE_BYTES = 96 * 1024
 
 EVM, EVM_TYPED, PSBT, SOLANA, RAW = "evm", "evm-typed", "psbt", "solana", "raw"
 KINDS = (EVM, EVM_TYPED, PSBT, SOLANA, RAW)
-# Those whose signed bytes are a digest of what matters.
+# For these kinds the signed bytes are only a digest, so the intent must carry the payload too.
 HIDDEN = (EVM_TYPED, PSBT)
 
 
@@ -55,10 +56,10 @@ _TWEAKS = Form(
 
 @dataclass(frozen=True)
 class BatchItem(Record):
-    """One signature to make.
+    """One signature to produce.
 
-    message: what is hashed and signed, in full; path: non-hardened steps from the root key; tweaks: BIP340
-    only, applied after the path (BIP 445).
+    `message` is the full message before hashing. `path` holds the non-hardened derivation steps from the root
+    key. `tweaks` are for BIP340 only and are applied after the path (BIP 445).
     """
 
     message: Annotated[bytes, data(high=MAX_MESSAGE_BYTES)]
@@ -68,9 +69,10 @@ class BatchItem(Record):
 
 @dataclass(frozen=True)
 class Payload(Record):
-    """What its chain calls a transaction or a message, whole: wire.payloads says what is signed for it.
+    """A complete transaction or message in the format of its chain.
 
-    kind: one of KINDS; path: of the key, empty where the data names the keys.
+    `wire.payloads` derives the items that are signed for it. `kind` is one of `KINDS`. `path` is the
+    derivation path of the signing key, and is empty if the data itself names the keys.
     """
 
     kind: Annotated[str, replace(text(choices=KINDS), name="as")]
@@ -80,11 +82,12 @@ class Payload(Record):
 
 @dataclass(frozen=True)
 class Batch(Record):
-    """1 to 64 items under one approval.
+    """The 1 to 64 items that are signed under one approval.
 
-    scheme: one of PROTOCOLS; hash: one of MESSAGE_HASHES, applied by each node itself (R18); payloads: all
-    that the items were made of, where one of them alone does not show what its signature is good for. The
-    intent is checked against it.
+    `scheme` is a key of `PROTOCOLS`. `hash` is a key of `MESSAGE_HASHES`, and each node applies that hash
+    function itself (R18). `payloads` lists everything that the items were derived from, and is present only
+    if some item alone does not show what its signature authorizes. Parsing an intent checks the items against
+    the payloads.
     """
 
     scheme: Annotated[str, text(choices=tuple(PROTOCOLS))]
@@ -94,11 +97,12 @@ class Batch(Record):
 
     @property
     def protocol(self) -> str:
+        """Return the name of the newest signing protocol for the batch's scheme."""
         return PROTOCOLS[self.scheme]
 
     @property
     def protocols(self) -> tuple[str, ...]:
-        """All that do this, the newest first."""
+        """Return all signing protocols that can sign this batch, newest first."""
         return (self.protocol, *((SIGN_ECDSA_1,) if self.protocol == SIGN_ECDSA else ()))
 
     @property
@@ -107,16 +111,16 @@ class Batch(Record):
 
     @property
     def rule(self) -> str:
-        """For the keys at its paths (mpc.xpub)."""
+        """Return the rule by which the keys at the items' paths are derived (`mpc.xpub`)."""
         return SCHEMES[self.protocol].rule
 
     @property
     def opaque(self) -> tuple[str, ...]:
-        """What those messages are of which nobody sees what they stand for, each kind once (R18)."""
-        shown = [each.data for each in self.payloads if each.kind not in HIDDEN]
-        messages = shown if self.payloads else [item.message for item in self.items]
-        found = (opaque(message, self.hash) for message in messages)
-        return tuple(dict.fromkeys(filter(None, found)))
+        """Return one description for each kind of message in the batch that needs blind signing (R18)."""
+        plain_payloads = [payload.data for payload in self.payloads if payload.kind not in HIDDEN]
+        messages = plain_payloads if self.payloads else [item.message for item in self.items]
+        reasons = (opaque(message, self.hash) for message in messages)
+        return tuple(dict.fromkeys(filter(None, reasons)))
 
     def check(self, fields: Fields) -> None:
         path = fields.path("items")

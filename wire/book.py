@@ -1,6 +1,6 @@
-"""The book of a vault: what its people call addresses and tokens. Nothing in a transaction says that.
+"""A vault's address book: the names of recipients and tokens, which a transaction does not contain.
 
-It is part of the vault's policy, so the Main group approves every change of it (R35).
+The address book is part of the vault's policy, so the Main group approves every change to it (R35).
 """
 
 import re
@@ -22,10 +22,10 @@ from wire.record import Form, Record, identifier, integer, several
 from wire.scripts import is_visible, scripts
 
 MAX_ENTRIES = 100
-# More than any token has, and few enough that sums of all stay exact (wire.amounts).
+# No token has more decimals than this. Sums use it as their common precision, so they stay exact.
 MAX_DECIMALS = 36
 _MAX_NAME = 40
-# No word of a name can be taken for an address.
+# The words of a name are too short to be mistaken for an address.
 _MAX_WORD = 20
 _NAME = re.compile(r"[^ ]+(?: [^ ]+)*")
 _MARKS = frozenset(" -_.&'+")
@@ -34,18 +34,24 @@ _LIKE_ETHEREUM = re.compile(r"chain [1-9][0-9]{0,18}")
 _OF_COSMOS = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,49} \(Cosmos\)")
 _DENOMINATION = re.compile(r"[!-~]{3,100}")
 _ACCOUNT = re.compile(r"0x[0-9a-fA-F]{40}")
-# What all addresses of a kind begin with, and how many characters behind that and at the end people look at.
+# The prefix that all addresses of one type share, and the number of characters that people usually compare
+# after that prefix and at the end of an address.
 _SAME = re.compile(r"0x|bc1.|[a-z]{2,20}1|")
 _LOOKED_AT = 3
 
 
 def _name(fields: Fields, name: str) -> str:
-    """In one alphabet, so that no two look alike, and without what else a sentence could have."""
+    """Parse a recipient's name.
+
+    The name must use a single alphabet, so that two names cannot look alike. It may contain little
+    punctuation, so that it cannot pass for part of a summary sentence.
+    """
     text, path = fields.text(name, max_length=_MAX_NAME), fields.path(name)
-    plain = all(
-        is_visible(each) and (each in _MARKS or unicodedata.category(each)[0] in "LMN") for each in text
+    is_allowed = all(
+        is_visible(character) and (character in _MARKS or unicodedata.category(character)[0] in "LMN")
+        for character in text
     )
-    if not plain or not _NAME.fullmatch(text) or max(map(len, text.split())) > _MAX_WORD:
+    if not is_allowed or not _NAME.fullmatch(text) or max(map(len, text.split())) > _MAX_WORD:
         marks = "".join(sorted(_MARKS)).strip()
         raise WireError(path, f"must be words of at most {_MAX_WORD} letters, digits and {marks}")
     if len(scripts(text)) > 1:
@@ -56,9 +62,9 @@ def _name(fields: Fields, name: str) -> str:
 def _chain(fields: Fields, name: str) -> str:
     chain = fields.text(name, max_length=64)
     if chain not in _OTHERS and not _LIKE_ETHEREUM.fullmatch(chain) and not _OF_COSMOS.fullmatch(chain):
-        known = chains.written(chain)
-        if known != chain:
-            raise WireError(fields.path(name), f'must be "{known}"')
+        canonical = chains.written(chain)
+        if canonical != chain:
+            raise WireError(fields.path(name), f'must be "{canonical}"')
         others = f'{", ".join(_OTHERS)} or "cosmoshub-4 (Cosmos)"'
         raise WireError(fields.path(name), f'must be "chain 1" (by its id), {others}')
     return chain
@@ -72,7 +78,10 @@ def _symbol(fields: Fields, name: str) -> str:
 
 
 def _check_address(address: str, chain: str, path: str) -> None:
-    """Exactly as effects have it: another form would never be found."""
+    """Raise `WireError` unless the address is valid and spelled exactly as the decoders spell it.
+
+    An address in another spelling would never match a decoded transaction.
+    """
     if chain in _OTHERS:
         if not _OTHERS[chain](address):
             raise WireError(path, f"is no address of {chain}: copy it again")
@@ -81,10 +90,10 @@ def _check_address(address: str, chain: str, path: str) -> None:
             raise WireError(path, f"is no address of {chain}: copy it again")
     elif not _ACCOUNT.fullmatch(address):
         raise WireError(path, "must be 0x and 40 hex digits")
-    elif address != (known := evm_address(bytes.fromhex(address[2:]))):
-        # Who has copied one with a checksum must not be given another.
-        right = f"write it with its checksum, {known}" if address == address.lower() else "copy it again"
-        raise WireError(path, f"has not the checksum of EIP-55: {right}")
+    elif address != (checksummed := evm_address(bytes.fromhex(address[2:]))):
+        # A wrong checksum means a copying error, so no corrected address is suggested for it.
+        hint = f"write it with its checksum, {checksummed}" if address == address.lower() else "copy it again"
+        raise WireError(path, f"has not the checksum of EIP-55: {hint}")
 
 
 def _is_solana(address: str) -> bool:
@@ -126,7 +135,7 @@ _Chain = Annotated[str, Form(_chain)]
 
 @dataclass(frozen=True)
 class Payee(Record):
-    """chain, address: as effects write them."""
+    """A named recipient. `chain` and `address` are spelled as in decoded effects."""
 
     name: Annotated[str, Form(_name)]
     chain: _Chain
@@ -138,8 +147,11 @@ class Payee(Record):
 
 @dataclass(frozen=True)
 class Token(Record):
-    """contract: on chains of Cosmos what they call the coin; "" for the own coin of a chain like Ethereum
-    that wire.effects.chains does not know."""
+    """A named token.
+
+    On Cosmos chains, `contract` is the denomination. It is "" for the native coin of an EVM chain that
+    `wire.effects.chains` does not list.
+    """
 
     chain: _Chain
     contract: Annotated[str, Form(partial(Fields.text, max_length=100, empty=True))]
@@ -163,7 +175,7 @@ class Token(Record):
 
 @dataclass(frozen=True)
 class Book(Record):
-    """False where nothing is in it."""
+    """A vault's address book of named recipients (`payees`) and tokens. It is falsy when empty."""
 
     payees: Annotated[tuple[Payee, ...], several(Payee, MAX_ENTRIES)] = ()
     tokens: Annotated[tuple[Token, ...], several(Token, MAX_ENTRIES)] = ()
@@ -173,14 +185,14 @@ class Book(Record):
 
     def check(self, fields: Fields) -> None:
         unique: tuple[tuple[str, list[tuple[str, ...]]], ...] = (
-            ("payees", [(each.name.casefold(),) for each in self.payees]),
-            ("payees", [(each.chain, each.address) for each in self.payees]),
-            ("tokens", [(each.chain, each.symbol.lower()) for each in self.tokens]),
-            ("tokens", [(each.chain, each.contract) for each in self.tokens]),
+            ("payees", [(entry.name.casefold(),) for entry in self.payees]),
+            ("payees", [(entry.chain, entry.address) for entry in self.payees]),
+            ("tokens", [(entry.chain, entry.symbol.lower()) for entry in self.tokens]),
+            ("tokens", [(entry.chain, entry.contract) for entry in self.tokens]),
         )
         for name, keys in unique:
-            if twice := next((key for at, key in enumerate(keys) if key in keys[:at]), None):
-                raise WireError(fields.path(name), f"has {' '.join(twice)} twice")
+            if duplicate := next((key for index, key in enumerate(keys) if key in keys[:index]), None):
+                raise WireError(fields.path(name), f"has {' '.join(duplicate)} twice")
 
     @cached_property
     def _payees(self) -> Mapping[tuple[str, str], Payee]:
@@ -195,19 +207,26 @@ class Book(Record):
         return {_ends(each.address): each for each in self.payees}
 
     def payee(self, chain: str, address: str, token: str = "") -> Payee | None:
-        """token: the contract of what is paid; on Solana each payee has an account of its own for it."""
+        """Return the recipient with this address on `chain`, or None.
+
+        `token` is the contract of the token that is paid. On Solana, a recipient's associated token account
+        for that token also matches.
+        """
         if token and address.startswith(ACCOUNT):
             owners = (each for each in self.payees if each.chain == chain)
             return next((each for each in owners if is_account_of(address, each.address, token)), None)
         return self._payees.get((chain, address))
 
     def alike(self, address: str) -> Payee | None:
-        """Whose address begins and ends as this one does, which is another: made to be taken for it (A13)."""
-        found = self._by_ends.get(_ends(address))
-        return found if found and found.address != address else None
+        """Return a recipient whose address differs from `address` but begins and ends alike, or None.
+
+        Such an address was probably made for an address poisoning attack (A13).
+        """
+        recipient = self._by_ends.get(_ends(address))
+        return recipient if recipient and recipient.address != address else None
 
     def money(self, asset: Asset) -> tuple[str, int] | None:
-        """Symbol and decimals; None for what nobody has named, and for items of a collection."""
+        """Return the symbol and decimals of an asset, or None if it has no name or is an NFT."""
         if asset.number is not None:
             return None
         if asset.symbol:
@@ -219,17 +238,20 @@ class Book(Record):
 
     @property
     def symbols(self) -> frozenset[str]:
-        """Of all that amounts can be in."""
+        """Return all symbols in which amounts can be stated: native coins and named tokens."""
         return chains.COINS.union(each.symbol for each in self.tokens)
 
     def coins(self, symbols: Iterable[str]) -> frozenset[str]:
-        """Those in which fees are paid."""
-        named = (each for each in self.tokens if not each.contract or _OF_COSMOS.fullmatch(each.chain))
-        own = chains.COINS.union(each.symbol for each in named)
-        return own.intersection(symbols)
+        """Return those of `symbols` in which network fees can be paid."""
+        fee_tokens = (
+            token for token in self.tokens if not token.contract or _OF_COSMOS.fullmatch(token.chain)
+        )
+        fee_coins = chains.COINS.union(token.symbol for token in fee_tokens)
+        return fee_coins.intersection(symbols)
 
 
 def _ends(address: str) -> tuple[str, str]:
+    """Return the characters at the start and the end of an address that people usually compare."""
     start = _SAME.match(address)
     rest = address[start.end() if start else 0 :].lower()
     return rest[:_LOOKED_AT], rest[-_LOOKED_AT:]

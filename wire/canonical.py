@@ -1,8 +1,8 @@
-"""Strict JSON in, canonical JSON (RFC 8785, JCS) out.
+"""Strict JSON parsing and canonical JSON serialization (RFC 8785, JCS).
 
-One parser serves the public API and everything that is hashed or signed, so that no two readers of the same
-bytes can see two meanings (R8): no duplicate names, no NaN or infinity, no integer above 2^53 - 1, no lone
-surrogate, only NFC text.
+One parser serves the public API and everything that is hashed or signed, so that two parties can never
+interpret the same bytes differently (R8). It rejects duplicate keys, NaN, infinity, integers above 2^53 - 1,
+lone surrogates, and text that is not in NFC.
 """
 
 import json
@@ -15,7 +15,7 @@ import rfc8785
 
 from wire.typed import TypedError, read_text
 
-# Any, because a JSON value is inspected field by field by its reader.
+# This is `Any` because the code that receives a JSON value validates it field by field.
 Json: TypeAlias = Any
 
 MAX_SAFE_INTEGER = 2**53 - 1
@@ -28,7 +28,7 @@ _encode = json.JSONEncoder(
 
 
 class _Unusual(Exception):
-    """A number that needs a closer look."""
+    """The fast parser met a number that only the strict parser can validate."""
 
 
 def _integer(text: str) -> int:
@@ -41,13 +41,13 @@ def _unusual(_: str) -> Json:
     raise _Unusual
 
 
-# So many digits are below 2^53.
+# An integer with at most this many digits is below 2^53.
 _SHORT = 15
 _decode = json.JSONDecoder(parse_int=_integer, parse_float=_unusual, parse_constant=_unusual).decode
 
 
 class CanonicalError(ValueError):
-    """Bytes that are not strict JSON; `field` is the path of the value at fault ("" for the document)."""
+    """The input is not strict JSON. `field` is the path of the invalid value, or "" for the document."""
 
     def __init__(self, message: str, field: str = "") -> None:
         super().__init__(f"{field}: {message}" if field else message)
@@ -74,11 +74,11 @@ _strictly = json.JSONDecoder(object_pairs_hook=_unique_names, parse_constant=_no
 
 
 def parse_json(data: bytes, *, max_bytes: int = 1 << 20, compose: bool = False) -> Json:
-    """Parse strict JSON; floats pass here (the reader of a field refuses them where it wants an integer).
+    """Parse strict JSON from UTF-8 bytes, with or without a byte order mark. Raises `CanonicalError`.
 
-    data: UTF-8 bytes, with a byte order mark or without; compose: what people typed may come in another form
-    than NFC, as some systems write accents, and is brought into it. Raises CanonicalError. Cost is linear in
-    len(data), which is checked first.
+    Floats are accepted here, and are rejected later by fields that need an integer. With `compose`, strings
+    are normalized to NFC instead of being rejected, because some systems encode typed accents differently.
+    The cost is linear in the size of `data`, which is checked first.
     """
     if len(data) > max_bytes:
         raise CanonicalError(f"larger than {max_bytes} bytes")
@@ -93,7 +93,7 @@ def parse_json(data: bytes, *, max_bytes: int = 1 << 20, compose: bool = False) 
     except RecursionError as error:
         raise CanonicalError(_TOO_DEEP) from error
     except ValueError as error:
-        # It also covers integers beyond Python's digit limit.
+        # This also covers integers beyond Python's digit limit.
         raise CanonicalError("not valid JSON") from error
     if not _is_plain(value):
         value = _composed(value) if compose else value
@@ -102,9 +102,9 @@ def parse_json(data: bytes, *, max_bytes: int = 1 << 20, compose: bool = False) 
 
 
 def canonical_bytes(value: Json) -> bytes:
-    """The RFC 8785 serialisation of `value`. Raises CanonicalError for what R8 refuses."""
+    """Serialize `value` according to RFC 8785. Raises `CanonicalError` for values that R8 forbids."""
     if _is_plain(value):
-        # Python's own encoder, in C, gives the same bytes in a fifth of the time.
+        # Python's C encoder gives the same bytes in a fifth of the time.
         return _encode(value).encode()
     check_value(value)
     try:
@@ -114,11 +114,11 @@ def canonical_bytes(value: Json) -> bytes:
 
 
 def parse_canonical(data: bytes, *, max_bytes: int = 1 << 20) -> Json:
-    """Parse JSON that must already be in canonical form, so that the same value has one byte string only."""
+    """Parse JSON that must already be canonical, so that each value has only one encoding."""
     if len(data) <= max_bytes and data.isascii():
-        # Nearly all that is signed, in a fraction of the time. White space, names that come twice or in
-        # another order and other spellings are not written again as they stood; the reader below says what
-        # is wrong.
+        # This fast path handles nearly all signed objects. White space, duplicate or unsorted keys and other
+        # spellings do not survive the round trip. They reach the strict parser below, which reports the
+        # error.
         with suppress(_Unusual, ValueError, RecursionError):
             value = _decode(data.decode())
             if _encode(value).encode() == data and _is_flat(value, data):
@@ -130,7 +130,7 @@ def parse_canonical(data: bytes, *, max_bytes: int = 1 << 20) -> Json:
 
 
 def check_value(value: Json, field: str = "", depth: int = 0) -> None:
-    """Raise CanonicalError where a value breaks R8's rules for text, numbers and nesting."""
+    """Raise `CanonicalError` if a value breaks the rules of R8 for text, numbers or nesting."""
     if isinstance(value, str):
         _check_text(value, field)
     elif isinstance(value, bool) or value is None:
@@ -157,7 +157,7 @@ def check_value(value: Json, field: str = "", depth: int = 0) -> None:
 
 
 def _composed(value: Json, depth: int = 0) -> Json:
-    """The value with its texts in NFC; names stay as they are, and so does what is nested too deep."""
+    """Return the value with its strings in NFC. Keys and values that are nested too deeply stay unchanged."""
     if isinstance(value, str):
         return unicodedata.normalize("NFC", value)
     if depth < MAX_DEPTH and isinstance(value, list):
@@ -168,7 +168,7 @@ def _composed(value: Json, depth: int = 0) -> Json:
 
 
 def _is_flat(value: Json, data: bytes) -> bool:
-    """Whether a value is not nested too deep; data: its JSON."""
+    """Return whether `value`, whose JSON text is `data`, is nested no deeper than `MAX_DEPTH`."""
     if data.count(b"[") + data.count(b"{") <= MAX_DEPTH:
         return True
     level = [value]
@@ -181,8 +181,11 @@ def _is_flat(value: Json, data: bytes) -> bool:
 
 
 def _is_plain(value: Json) -> bool:
-    """Whether a value surely passes `check_value`, and has neither a fraction nor a name that RFC 8785 would
-    sort (by UTF-16) otherwise than Python: nearly all that is signed."""
+    """Return whether Python's own encoder is sure to serialize the value canonically.
+
+    Such a value passes `check_value`, has no floats, and has only ASCII keys, which Python sorts as RFC 8785
+    does (by UTF-16). This is true of nearly all signed objects.
+    """
     level = [value]
     for _ in range(MAX_DEPTH):
         below: list[Json] = []
@@ -215,6 +218,7 @@ def _check_text(text: str, field: str) -> None:
 
 
 def _fault(text: str) -> str:
+    """Return why a string is not allowed, or "" if it is valid."""
     if any("\ud800" <= character <= "\udfff" for character in text):
         return "contains a lone surrogate"
     return "" if unicodedata.is_normalized("NFC", text) else "is not in Unicode normal form C"

@@ -1,7 +1,7 @@
-"""Chains of wallets: which key of the root they use, how a message is signed for them, and the address.
+"""The chains that embedded wallets support, each with its key path, message format and address format.
 
-Site, wallet signer and client party each compute this for themselves from the root key and the message that
-the user gave, so that nobody signs or shows what another one made up (R3, R18).
+The coordinator, the wallet signer and the client party each compute these values from the root key and the
+user's message. None of them signs or displays a value that another party supplied (R3, R18).
 """
 
 from collections.abc import Callable
@@ -16,18 +16,18 @@ from wire.addresses import ethereum, p2tr, p2wpkh
 from wire.bitcoin.script import tap_tweak
 
 TAPROOT, NATIVE_SEGWIT = "taproot", "native_segwit"
-# Before the length of a text that people sign (EIP-191, version 0x45).
+# The prefix that precedes the length of a signed text (EIP-191, version 0x45).
 EVM_TEXT = b"\x19Ethereum Signed Message:\n"
 _DIGEST_SIZE = 32
 
 
 def evm_text(text: bytes) -> bytes:
-    """What `personal_sign` signs (EIP-191)."""
+    """Return the bytes that `personal_sign` hashes and signs for `text` (EIP-191)."""
     return EVM_TEXT + str(len(text)).encode() + text
 
 
 class ChainError(ValueError):
-    """A chain, address type or message that cannot be served; `code` is stable."""
+    """A chain, address type or message is not supported. `code` is a stable error code."""
 
     def __init__(self, code: str, message: str) -> None:
         super().__init__(message)
@@ -36,11 +36,11 @@ class ChainError(ValueError):
 
 @dataclass(frozen=True)
 class Chain:
-    """How one chain uses a root key.
+    """The way in which one chain uses a wallet's root key.
 
-    protocol: of mpc.signing; path: non-hardened steps from the root key; prefix: what stands before a message
-    and its length when a text is signed, empty where the text is signed as it is, None where only a digest
-    can be signed; address: from the public key at the path.
+    `protocol` is a protocol of `mpc.signing`, and `path` holds the non-hardened steps from the root key.
+    `prefix` precedes the length and content of a signed text. It is empty if texts are signed unchanged, and
+    None if only digests can be signed. `address` converts the public key at `path` to an address.
     """
 
     protocol: str
@@ -53,13 +53,14 @@ class Chain:
         return ED25519.name if self.protocol == SIGN_ED25519 else SECP256K1.name
 
     def address_of(self, root: ExtendedPublicKey) -> str:
-        """The wallet's address."""
+        """Return the address of the wallet with this root key."""
         return self.address(root.derive(self.path).key)
 
     def item(self, message: str, *, formatted: bool, root: ExtendedPublicKey) -> Item:
-        """What the signing protocol gets. formatted: the message is the hex of what is signed, 0x or not.
+        """Convert a user's message to the input of the signing protocol.
 
-        Raises ChainError invalid_message.
+        With `formatted`, the message is the hex of the bytes to sign, with or without 0x. Raises `ChainError`
+        with the code invalid_message.
         """
         if formatted:
             content = _hex(message)
@@ -76,12 +77,15 @@ class Chain:
 
 
 def chain_named(name: str, address_type: str = "", *, imported: bool = False) -> Chain:
-    """imported: the root key is the wallet's own, as its user brought it. Raises ChainError
-    unsupported_waas_chain."""
+    """Return the chain with this name and address type.
+
+    With `imported`, the root key is the user's own imported key and is used without derivation. Raises
+    `ChainError` with the code unsupported_waas_chain.
+    """
     chain = _CHAINS.get((name, address_type if name == "BTC" else ""))
     if chain is None:
-        known = ", ".join(sorted({each for each, _ in _CHAINS}))
-        raise ChainError("unsupported_waas_chain", f"chains of this service: {known}; BTC {_BTC_TYPES}")
+        supported = ", ".join(sorted({each for each, _ in _CHAINS}))
+        raise ChainError("unsupported_waas_chain", f"chains of this service: {supported}; BTC {_BTC_TYPES}")
     return replace(chain, path=()) if imported else chain
 
 

@@ -1,7 +1,8 @@
-"""Signed checkpoints of the coordinator's audit log, and what nodes sign about them.
+"""Signed checkpoints of the coordinator's audit log, and the statements that nodes sign about them.
 
-A row's hash is `link_hash(hash of the row before, digest of its content)`. So whoever has a checkpoint can
-check with the 32-byte digests alone, without the rows, that a later one extends it.
+The hash of a row is `link_hash(hash of the previous row, digest of the row's content)`. Anybody who has a
+checkpoint can therefore verify that a later checkpoint extends it from the 32-byte digests alone, without
+seeing the rows.
 """
 
 from collections.abc import Iterable
@@ -14,7 +15,7 @@ from wire.fields import Fields, WireError
 from wire.record import Hash, Id, Positive, Signature, Time, text
 from wire.signatures import Signed
 
-# How many rows one checkpoint may lie behind the next: their digests travel in one answer.
+# The maximum number of rows between two checkpoints, whose digests must fit into one response.
 MAX_LINKS = 2000
 MAX_CHECKPOINT_BYTES = 4096
 SEEN, FORK, WENT_BACK, OTHER_KEY = "seen", "audit_fork", "audit_went_back", "audit_other_key"
@@ -25,12 +26,12 @@ _WITNESS_TAG = "quorate/audit-witness/v1"
 
 
 def link_hash(previous: bytes, digest: bytes) -> bytes:
-    """The hash of a row from its predecessor's hash and the digest of its content, 32 bytes each."""
+    """Return a row's hash from the previous row's hash and the digest of its content (32 bytes each)."""
     return tagged_hash(_LINK_TAG, previous, digest)
 
 
 def follow(start: bytes, digests: Iterable[bytes]) -> bytes:
-    """The hash that the chain has after rows with these digests, 32 bytes."""
+    """Return the hash that the chain reaches from `start` after rows with these digests."""
     for digest in digests:
         start = link_hash(start, digest)
     return start
@@ -38,11 +39,10 @@ def follow(start: bytes, digests: Iterable[bytes]) -> bytes:
 
 @dataclass(frozen=True)
 class Checkpoint(Signed):
-    """The coordinator's word that row `sequence` of its audit log has the hash `row_hash` (32 bytes).
+    """The coordinator's signed statement that row `sequence` of its audit log has the hash `row_hash`.
 
-    Whoever reads one has checked its signature.
-
-    time: Unix milliseconds; key: its Ed25519 response key, 32 bytes; signature: 64 bytes.
+    Parsing a checkpoint verifies its signature. `time` is in Unix milliseconds, and `key` is the
+    coordinator's Ed25519 response key.
     """
 
     NAME, VERSION = "checkpoint", 1
@@ -64,10 +64,11 @@ class Checkpoint(Signed):
 
 @dataclass(frozen=True)
 class Witness(Signed):
-    """A node's signed word about a checkpoint that it was shown.
+    """A node's signed verdict on a checkpoint that it received.
 
-    verdict: SEEN countersigns it; the others are alarms, and `earlier` is the checkpoint that it contradicts:
-    the two signatures show it to anybody. time: Unix milliseconds.
+    The verdict `SEEN` countersigns the checkpoint. Every other verdict is an alarm, and `earlier` is then the
+    checkpoint that is contradicted. The coordinator's two signatures prove the contradiction to anybody.
+    `time` is in Unix milliseconds.
     """
 
     NAME, VERSION = "witness", 1
@@ -92,9 +93,9 @@ class Witness(Signed):
 
 
 def parse_checkpoint(data: bytes) -> Checkpoint:
-    """Read a checkpoint file: a checkpoint, or a node's word about one, whose checkpoint counts.
+    """Return the checkpoint in a file that holds a checkpoint or a node's statement about one.
 
-    Raises CanonicalError or WireError.
+    Raises `CanonicalError` or `WireError`.
     """
     value = parse_json(data, max_bytes=MAX_CHECKPOINT_BYTES)
     if isinstance(value, dict) and "verdict" in value:
@@ -103,9 +104,9 @@ def parse_checkpoint(data: bytes) -> Checkpoint:
 
 
 def judge(seen: Checkpoint, shown: Checkpoint, digests: Iterable[bytes]) -> str:
-    """What `shown` is to somebody who has `seen`.
+    """Return the verdict on the checkpoint `shown` for a node that already has the checkpoint `seen`.
 
-    digests: of the rows between them, oldest first, 32 bytes each.
+    `digests` are the 32-byte digests of the rows between the two checkpoints, oldest first.
     """
     if shown.key != seen.key:
         return OTHER_KEY

@@ -1,4 +1,4 @@
-"""A passkey credential on a holder's card: whose signatures count as that holder's passkey votes (R7)."""
+"""A passkey credential on a holder's card, whose signatures count as that holder's passkey votes (R7)."""
 
 import re
 from dataclasses import dataclass
@@ -16,31 +16,31 @@ from wire.fields import Fields, WireError
 from wire.record import Record, data, text, texts
 from wire.signatures import verify_signature
 
-# RS256 is what Windows Hello has on many machines.
+# RS256 is supported because Windows Hello uses it on many machines.
 ES256, EDDSA, RS256 = "ES256", "EdDSA", "RS256"
 ALGORITHMS = (ES256, EDDSA, RS256)
 RSA_EXPONENT = 65537
 MAX_CREDENTIALS = 4
 MAX_ID_SIZE = 255
-# Bytes, the least and the most.
+# The minimum and maximum size of a public key, in bytes.
 _KEY_SIZES = {ES256: (33, 33), EDDSA: (32, 32), RS256: (256, 512)}
 _MAX_ORIGINS = 4
 _MAX_NAME = 128
 _MAX_LABEL = 40
 _HOST = r"[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?"
 _RP_ID = re.compile(_HOST)
-# A browser offers passkeys over HTTPS, and without it to this machine only.
+# Browsers offer passkeys only over HTTPS, or over HTTP on localhost.
 _ORIGIN = re.compile(rf"(?:https://(?P<host>{_HOST})|http://(?P<local>localhost))(?::[1-9][0-9]{{0,4}})?")
 _TAG = "quorate/credential/v1"
 
 
 @dataclass(frozen=True)
 class Credential(Record):
-    """id: 1 to 255 bytes; algorithm: one of ALGORITHMS; rp_id: host name; origins: the exact ones, sorted;
-    label: what its owner calls it.
+    """The public part of a passkey.
 
-    public_key: 33 bytes (P-256, compressed), 32 (Ed25519), or a big-endian RSA modulus of 2048 to 4096 bits,
-    whose exponent is RSA_EXPONENT.
+    `rp_id` is the host name of the relying party, `origins` are the exact allowed origins in sorted order,
+    and `label` is the owner's name for the passkey. `public_key` is a compressed P-256 point (33 bytes), an
+    Ed25519 key (32 bytes), or a big-endian RSA modulus of 2048 to 4096 bits whose exponent is `RSA_EXPONENT`.
     """
 
     NAME = "credential"
@@ -57,24 +57,24 @@ class Credential(Record):
 
     @classmethod
     def from_fields(cls, fields: Fields) -> "Credential":
-        # Without it whoever picks the authenticator up could vote.
+        # Without user verification, anybody who picks up the authenticator could vote.
         fields.text("user_verification", choices=("required",))
         return super().from_fields(fields)
 
     def fingerprint(self) -> bytes:
-        """32 bytes over all of it; a person compares page and node by them (R7)."""
+        """Return the 32-byte hash of the credential, which a person compares between page and node (R7)."""
         return tagged_hash(_TAG, self.encode())
 
     def words(self) -> str:
-        """Twelve words of BIP 39's English list for the fingerprint's first 128 bits."""
+        """Return the first 128 bits of the fingerprint as 12 words of the English BIP 39 list."""
         return Mnemonic("english").to_mnemonic(self.fingerprint()[:16])
 
     def verify(self, message: bytes, signature: bytes) -> bool:
-        """Whether `signature` is this credential's over `message`.
+        """Return whether `signature` is this credential's signature of `message`. Never raises.
 
-        Ed25519: strict; RS256: PKCS #1 v1.5; ES256: strict DER of ECDSA over SHA-256. Both s of an ECDSA
-        signature pass, as authenticators make either: a vote counts once whatever bytes it has (P18). Never
-        raises.
+        Ed25519 is verified strictly, RS256 uses PKCS #1 v1.5, and ES256 must be strict DER over SHA-256. Both
+        high and low s are accepted, because authenticators produce either. That is safe, because a vote
+        counts once whatever its bytes are (P18).
         """
         if self.algorithm == EDDSA:
             return verify_signature(self.public_key, message, signature)
@@ -91,9 +91,9 @@ class Credential(Record):
         return True
 
     def check(self, fields: Fields) -> None:
-        least, most = _KEY_SIZES[self.algorithm]
-        if not least <= len(self.public_key) <= most:
-            size = f"{2 * least}" if least == most else f"{2 * least} to {2 * most}"
+        min_size, max_size = _KEY_SIZES[self.algorithm]
+        if not min_size <= len(self.public_key) <= max_size:
+            size = f"{2 * min_size}" if min_size == max_size else f"{2 * min_size} to {2 * max_size}"
             raise WireError(fields.path("public_key"), f"must be {size} lower-case hex digits")
         if self.algorithm == RS256 and not (self.public_key[0] and self.public_key[-1] % 2):
             raise WireError(fields.path("public_key"), "is no modulus of RSA")

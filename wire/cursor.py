@@ -1,10 +1,10 @@
-"""Bytes that are read from the front."""
+"""A sequential reader for binary formats."""
 
 from wire.effects.effect import Unreadable
 
 
 class Cursor:
-    """Raises Unreadable for more than is left."""
+    """A reader that consumes bytes from the front, and raises `Unreadable` if too few remain."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
@@ -19,7 +19,7 @@ class Cursor:
 
     @property
     def left(self) -> int:
-        """How many there are."""
+        """Return the number of unread bytes."""
         return len(self._data) - self._at
 
     def rest(self) -> bytes:

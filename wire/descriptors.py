@@ -1,14 +1,14 @@
-"""Output descriptors: what programs of Bitcoin take to watch a wallet (BIP 380, BIP 389)."""
+"""Output descriptors, with which Bitcoin software watches a wallet (BIP 380, BIP 389)."""
 
 from mpc.base58 import b58decode_check, b58encode_check
 from mpc.xpub import VERSION, ExtendedPublicKey
 
-# Their place tells a character's group and its number in there, 0 to 31.
+# A character's position encodes its group and its number within the group (0 to 31).
 _CHARACTERS = (
     "0123456789()[],'/*abcdefgh@:$%{}IJKLMNOPQRSTUVWXYZ&+-.;<=>?!^_|~ijklmnopqrstuvwxyzABCDEFGH`#\"\\ "
 )
 _CHECKSUM = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
-# Versions of extended keys by type of address: on the main network, and on others.
+# The version bytes of extended keys for each address type: for mainnet, then for test networks.
 _MARKS = {
     "p2wpkh": (bytes.fromhex("04b24746"), bytes.fromhex("045f1cf6")),
     "p2sh-p2wpkh": (bytes.fromhex("049d7cb2"), bytes.fromhex("044a5262")),
@@ -20,9 +20,10 @@ _GENERATOR = (0xF5DEE51989, 0xA9FDCA3312, 0x1BAB10E32D, 0x3706B1677A, 0x644D626F
 def descriptors(
     script: str, root: ExtendedPublicKey, account: ExtendedPublicKey, path: tuple[int, ...], version: bytes
 ) -> list[str]:
-    """For receiving and change in one, then for each alone, as older programs want it.
+    """Return an account's descriptors: one for both branches, one for receiving and one for change.
 
-    script: with {} in place of the key; path: from root to account; version: of the network's extended keys.
+    Older wallets need the separate descriptors. `script` is a template with {} in place of the key, `path`
+    leads from `root` to `account`, and `version` is the network's version of extended keys.
     """
     origin = "/".join((root.fingerprint().hex(), *map(str, path)))
     key = f"[{origin}]{account.serialize(version, account.key)}"
@@ -30,23 +31,25 @@ def descriptors(
 
 
 def for_electrum(descriptor: str, type: str) -> str:
-    """The extended key in one, which is all that Electrum takes, marked with what it is for (SLIP-0132); ""
-    where Electrum knows no such scripts."""
+    """Return a descriptor's extended key with the SLIP-0132 version of the address type.
+
+    Electrum accepts only this format. Return "" for an address type that Electrum does not support.
+    """
     key = b58decode_check(descriptor.partition("]")[2].partition("/")[0])
-    marks = _MARKS.get(type)
-    return b58encode_check(marks[key[:4] != VERSION] + key[4:]) if marks else ""
+    versions = _MARKS.get(type)
+    return b58encode_check(versions[key[:4] != VERSION] + key[4:]) if versions else ""
 
 
 def with_checksum(descriptor: str) -> str:
-    """The descriptor, # and the 8 characters that BIP 380 computes of it."""
-    places = [_CHARACTERS.index(character) for character in descriptor]
+    """Return the descriptor followed by # and its 8-character checksum (BIP 380)."""
+    positions = [_CHARACTERS.index(character) for character in descriptor]
     symbols: list[int] = []
-    for start in range(0, len(places), 3):
-        three = places[start : start + 3]
+    for start in range(0, len(positions), 3):
+        triple = positions[start : start + 3]
         groups = 0
-        for place in three:
-            symbols.append(place & 31)
-            groups = groups * 3 + (place >> 5)
+        for position in triple:
+            symbols.append(position & 31)
+            groups = groups * 3 + (position >> 5)
         symbols.append(groups)
     checksum = 1
     for symbol in (*symbols, *(0,) * 8):
@@ -55,4 +58,4 @@ def with_checksum(descriptor: str) -> str:
         for bit, generator in enumerate(_GENERATOR):
             checksum ^= generator if top >> bit & 1 else 0
     checksum ^= 1
-    return f"{descriptor}#{''.join(_CHECKSUM[checksum >> 5 * at & 31] for at in reversed(range(8)))}"
+    return f"{descriptor}#{''.join(_CHECKSUM[checksum >> 5 * index & 31] for index in reversed(range(8)))}"

@@ -1,10 +1,16 @@
-"""Who must approve a request: counted by the coordinator, and by every node again (R9, R12, R21).
+"""The approvals that each type of request needs (R9, R12, R21).
 
-KeyGen, Import: every target holder. KeyGenFromKeyGroup, Recovery, Reshare: enough source holders and every
-target holder. Refresh: every member. RoleChange: enough holders of the Main group and of the promoted group.
-PolicyChange, Erase: enough holders of the Main group. Sign, Export: enough holders of the group whose shares
-are used; for an Export, a PolicyChange that could lower it, and a Sign that pays much, the policy has numbers
-of their own.
+The coordinator counts the approvals, and every node counts them again.
+
+* KeyGen and Import need every target holder.
+* KeyGenFromKeyGroup, Recovery and Reshare need enough source holders and every target holder.
+* Refresh needs every holder of the group.
+* RoleChange needs enough holders of the Main group and of the promoted group.
+* PolicyChange and Erase need enough holders of the Main group.
+* Sign and Export need enough holders of the group whose shares are used.
+
+The policy has separate numbers for an Export, for a Sign above a spending tier, and for a PolicyChange, which
+could lower those numbers.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -23,7 +29,10 @@ DECODING_SINCE = "0.3.0"
 
 @dataclass(frozen=True)
 class Vote:
-    """One vote that must be won: `needed` of `node_ids` approve. side: SOURCE or TARGET."""
+    """A vote that a request must win: `needed` of the holders `node_ids` must approve.
+
+    `side` is `SOURCE` or `TARGET`.
+    """
 
     side: str
     node_ids: tuple[str, ...]
@@ -34,6 +43,7 @@ class Vote:
         return self.needed == len(self.node_ids)
 
     def counted(self, approved: Collection[str]) -> tuple[str, ...]:
+        """Return the node ids in `approved` that count in this vote."""
         return tuple(node_id for node_id in self.node_ids if node_id in approved)
 
     def won(self, approved: Collection[str]) -> bool:
@@ -41,7 +51,7 @@ class Vote:
 
 
 def votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> tuple[Vote, ...]:
-    """All votes of a request; manifest: the target group's."""
+    """Return all votes that a request must win. `manifest` is the manifest of the target group."""
     everyone = Vote(TARGET, manifest.node_ids, manifest.participants)
     if intent.source is None or intent.type == REFRESH:
         return (everyone,)
@@ -66,29 +76,30 @@ def of_source(
     threshold: int,
     holders: int,
     policy: VaultPolicy,
-    signed: Iterable[Reading],
+    payloads: Iterable[Reading],
     min_software: str = DECODING_SINCE,
 ) -> int:
-    """How many source holders must approve. threshold, holders: of the source group; signed: by a Sign.
+    """Return how many source holders must approve a request of this type.
 
-    Where older nodes may take part, their count of the spending tier must be met too. The current count
-    always applies, so a low `min_software` can only raise the number.
+    `threshold` and `holders` are t and n of the source group, and `payloads` is what a Sign request signs. If
+    older nodes may take part, their count for the spending tiers must be met too. The current count always
+    applies, so a low `min_software` can only raise the number.
     """
-    current, legacy = tier_approvals(policy, tuple(signed))  # R35
+    current, legacy = tier_approvals(policy, tuple(payloads))  # R35
     if version_of(min_software) >= version_of(DECODING_SINCE):
         legacy = 0
-    # Never fewer than the protocol needs, whatever a policy says.
+    # The result is never below the protocol's threshold, whatever the policy says.
     return max(threshold, policy.approvals(type, holders), current, legacy)
 
 
-def tier_approvals(policy: VaultPolicy, signed: Sequence[Reading]) -> tuple[int, int]:
+def tier_approvals(policy: VaultPolicy, payloads: Sequence[Reading]) -> tuple[int, int]:
     """Return the approvals that the spending tiers require by the current decoding, and by that of 0.2.0."""
     return (
-        policy.approvals_to_pay(effect for each in signed for effect in each.effects),
-        policy.approvals_to_pay(effect for each in signed for effect in each.legacy_effects),
+        policy.approvals_to_pay(effect for each in payloads for effect in each.effects),
+        policy.approvals_to_pay(effect for each in payloads for effect in each.legacy_effects),
     )
 
 
 def voters(all_votes: tuple[Vote, ...]) -> tuple[str, ...]:
-    """Everybody who has a vote, each once, source holders first."""
+    """Return the node ids of all voters without duplicates, source holders first."""
     return tuple(dict.fromkeys(node_id for vote in all_votes for node_id in vote.node_ids))

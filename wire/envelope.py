@@ -1,4 +1,4 @@
-"""The envelope: one signed protocol message in a mailbox slot (R22)."""
+"""The envelope: one signed protocol message in a slot of a session's mailbox (R22)."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ from wire.signatures import verify_signature
 VERSION = 1
 ROUND_MESSAGE, ABORT = 1, 2
 TYPES = (ROUND_MESSAGE, ABORT)
-# As much as it takes to sign 64 messages with ECDSA (docs/protocol.md, 8).
+# This size is enough to sign 64 messages with ECDSA (docs/protocol.md, section 8).
 MAX_BODY = 3 << 20
 MAX_ENVELOPE = MAX_BODY + 512
 MAX_PROTOCOL_NAME = 64
@@ -21,7 +21,7 @@ _TAG = "quorate/envelope/v1"
 
 
 class EnvelopeError(ValueError):
-    """Bytes that are not an envelope, or one that does not belong here; `code` is stable."""
+    """An envelope is malformed or does not belong to the session. `code` is a stable error code."""
 
     def __init__(self, code: str, message: str) -> None:
         super().__init__(message)
@@ -30,10 +30,11 @@ class EnvelopeError(ValueError):
 
 @dataclass(frozen=True)
 class Envelope:
-    """A message of participant `sender` (index) in a session.
+    """A signed message from the participant with the index `sender`.
 
-    type: ROUND_MESSAGE or ABORT; session_id: 32 bytes; protocol: its name and version; round: 0..255;
-    recipient: index, or 0 for everyone; body: at most 3 MiB; signature: 64 bytes, Ed25519.
+    `type` is `ROUND_MESSAGE` or `ABORT`, `session_id` has 32 bytes, `protocol` is a name with a version, and
+    `round` is 0 to 255. `recipient` is a participant's index, or 0 for a broadcast. `body` has at most 3 MiB,
+    and `signature` is a 64-byte Ed25519 signature.
     """
 
     type: int
@@ -47,7 +48,7 @@ class Envelope:
 
     @property
     def slot(self) -> tuple[int, int, int, int]:
-        """The place in a session's mailbox that takes one value only: (type, round, sender, recipient)."""
+        """Return the mailbox slot (type, round, sender, recipient), which accepts only one message."""
         return (self.type, self.round, self.sender, self.recipient)
 
     def signed_bytes(self) -> bytes:
@@ -64,7 +65,7 @@ class Envelope:
 
     @classmethod
     def parse(cls, data: bytes) -> "Envelope":
-        """Parse one envelope that fills `data`. Raises EnvelopeError; does not verify the signature."""
+        """Parse `data` as exactly one envelope, without verifying its signature. Raises `EnvelopeError`."""
         if len(data) > MAX_ENVELOPE:
             raise EnvelopeError("too_large", f"an envelope has at most {MAX_ENVELOPE} bytes")
         try:
@@ -106,7 +107,7 @@ class Envelope:
         recipient: int,
         body: bytes,
     ) -> "Envelope":
-        """Make and sign an envelope; `sign` is the sender's identity key."""
+        """Build and sign an envelope. `sign` signs with the sender's identity key."""
         if len(body) > MAX_BODY:
             raise EnvelopeError("too_large", f"a body has at most {MAX_BODY} bytes")
         header = _header(type, session_id, protocol, round, sender, recipient)
@@ -115,7 +116,7 @@ class Envelope:
         )
 
 
-# An envelope is signed or verified, and then written.
+# The header is cached because it is needed twice: to sign or verify an envelope, and then to encode it.
 @lru_cache(maxsize=64, typed=True)
 def _header(type: int, session_id: bytes, protocol: str, round: int, sender: int, recipient: int) -> bytes:
     writer = Writer().u8(VERSION, "version").u8(type, "type").fixed(session_id, HASH_SIZE, "session_id")

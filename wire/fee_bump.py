@@ -1,6 +1,6 @@
-"""The transactions that speed up or cancel signed ones: the same nonces or coins, with higher fees.
+"""Replacement transactions that speed up or cancel signed ones: the same nonces or coins, with higher fees.
 
-The coordinator builds them, and a node builds them again to check what an API client asked for.
+The coordinator builds them, and a node builds them again to check what an API client requested.
 """
 
 from collections.abc import Iterator
@@ -14,8 +14,8 @@ from wire.fields import WireError
 from wire.intent import Intent
 from wire.slots import payments
 
-# Percent by which fees rise. Nodes of Ethereum take no replacement that offers less, and for blobs the double
-# (go-ethereum's `txpool.pricebump` and `blobpool.pricebump`).
+# Fee increases in percent. Ethereum nodes reject a replacement that offers less than 10 percent more, or less
+# than double for blobs (go-ethereum's `txpool.pricebump` and `blobpool.pricebump`).
 USUAL_RISE, LEAST_RISE, LEAST_RISE_OF_BLOBS, MAX_RISE = 25, 10, 100, 10_000
 _BLOBS, _AUTHORIZES, _PLAIN = 3, 4, 2
 
@@ -28,15 +28,16 @@ def can_be_replaced(intent: Intent) -> bool:
 def replacing_batch(intent: Intent, rise: int | None, *, call_off: bool) -> Batch:
     """Return the batch that replaces the intent's transactions, before its payloads are resolved.
 
-    rise: of the fees, in percent; call_off: pay nothing instead. Raises WireError and Irreplaceable.
+    `rise` is the fee increase in percent, or None for the default. With `call_off`, the replacement cancels
+    the payment. Raises `WireError` or `Irreplaceable`.
     """
     if intent.sign is None or not can_be_replaced(intent):
         raise Irreplaceable("only transactions of EVM chains and of Bitcoin can be replaced")
     stuck = list(payments(intent))
-    least = LEAST_RISE_OF_BLOBS if any(each.transaction.type == _BLOBS for each in stuck) else LEAST_RISE
-    percent = max(USUAL_RISE, least) if rise is None else rise
-    if not least <= percent <= MAX_RISE:
-        raise WireError("rise", f"must be {least} to {MAX_RISE} percent")
+    min_rise = LEAST_RISE_OF_BLOBS if any(each.transaction.type == _BLOBS for each in stuck) else LEAST_RISE
+    percent = max(USUAL_RISE, min_rise) if rise is None else rise
+    if not min_rise <= percent <= MAX_RISE:
+        raise WireError("rise", f"must be {min_rise} to {MAX_RISE} percent")
     items = []
     for item, payment, account in stuck:
         changed = _called_off(payment, account) if call_off else payment
@@ -50,21 +51,23 @@ def _spends(intent: Intent) -> Iterator[Spend]:
 
 
 def _raised(payment: Transaction, percent: int) -> Transaction:
-    def more(fee: int) -> int:
-        # Rounded up; a tip of nothing rises too.
+    def increase(fee: int) -> int:
+        # The increase is rounded up and is at least 1, so that a tip of zero rises too.
         return fee + max(1, -(-fee * percent // 100))
 
-    raised = replace(payment, gas_price=more(payment.gas_price))
+    raised = replace(payment, gas_price=increase(payment.gas_price))
     if payment.type >= _PLAIN:
-        raised = replace(raised, tip=more(payment.tip))
-    return replace(raised, blob_price=more(payment.blob_price)) if payment.type == _BLOBS else raised
+        raised = replace(raised, tip=increase(payment.tip))
+    return replace(raised, blob_price=increase(payment.blob_price)) if payment.type == _BLOBS else raised
 
 
 def _called_off(payment: Transaction, account: bytes) -> Transaction:
-    """With the same gas, of which some chains want more than Ethereum for the same.
+    """Return a transaction with the same nonce that sends nothing to the sender's own `account`.
 
-    Blobs stay: only others take their place. Nothing is authorized, which type 4 is there for.
+    The gas limit stays, because some chains charge more gas than Ethereum for the same transfer. Blobs stay,
+    because only a blob transaction can replace a blob transaction. Type 4 becomes type 2, because type 4 must
+    carry an authorization.
     """
     type = _PLAIN if payment.type == _AUTHORIZES else payment.type
-    nothing = replace(payment, type=type, to=account, value=0, data=b"")
-    return replace(nothing, access_list=(), authorizations=())
+    empty = replace(payment, type=type, to=account, value=0, data=b"")
+    return replace(empty, access_list=(), authorizations=())

@@ -1,4 +1,7 @@
-"""Reading a signed JSON object: every field known, typed and in range, or a WireError that names it."""
+"""Field-by-field validation of JSON objects.
+
+Every field must be known, have the right type and be in range. Otherwise a `WireError` names the field.
+"""
 
 import re
 from collections.abc import Callable, Mapping, Sequence
@@ -6,13 +9,13 @@ from typing import Self
 
 from wire.canonical import MAX_SAFE_INTEGER, Json
 
-# Not in pairs: a repeated group takes ten times as long.
+# The pattern does not match pairs of digits, because a repeated group takes ten times as long.
 _HEX = re.compile(r"[0-9a-f]*")
 _VISIBLE = re.compile(r"[!-~]+")
 
 
 class WireError(ValueError):
-    """A signed object that does not have its one valid form; `field` is the path at fault."""
+    """A JSON object is not in its only valid form. `field` is the path of the invalid field."""
 
     def __init__(self, field: str, message: str) -> None:
         super().__init__(f"{field}: {message}")
@@ -21,28 +24,30 @@ class WireError(ValueError):
 
 
 class Fields:
-    """A JSON object whose fields are taken one by one.
+    """A reader that takes the fields of a JSON object one by one and validates them.
 
-    What is left over at `end()` is an unknown field (R8).
+    `Fields.end` rejects any field that was not taken as unknown (R8).
     """
 
-    # path, message -> what is raised.
+    # Builds the exception to raise from a field's path and a message. Subclasses may override it.
     error: Callable[[str, str], Exception] = WireError
 
     def __init__(self, value: Json, path: str) -> None:
-        if not isinstance(value, (dict, Mapping)):  # asking Mapping takes long
+        if not isinstance(value, (dict, Mapping)):  # dict comes first, because the Mapping check is slow.
             raise self.error(path, "must be an object")
         self._left = dict(value)
         self._path = path
 
     def path(self, name: str) -> str:
+        """Return the full path of a field, for error messages."""
         return f"{self._path}.{name}" if self._path else name
 
     def has(self, name: str) -> bool:
-        """Whether there is such a field: what older software leaves out."""
+        """Return whether the field is present and not yet taken. Older software omits newer fields."""
         return name in self._left
 
     def take(self, name: str) -> Json:
+        """Remove a required field and return its value without validation."""
         try:
             return self._left.pop(name)
         except KeyError:
@@ -56,14 +61,17 @@ class Fields:
             raise self.error(self.path(name), "must be text")
         if (not value and not empty) or len(value) > max_length:
             raise self.error(self.path(name), f"must have 1 to {max_length} characters")
-        if "\x00" in value:  # no database stores it
+        if "\x00" in value:  # PostgreSQL cannot store this character.
             raise self.error(self.path(name), "must not contain U+0000")
         if choices is not None and value not in choices:
             raise self.error(self.path(name), f"must be one of {', '.join(choices)}")
         return value
 
     def identifier(self, name: str, *, max_length: int = 64) -> str:
-        """An id or a version: visible ASCII only, for it is shown to people, logged and stored as it is."""
+        """Take an id or a version.
+
+        Only visible ASCII is allowed, because the value is displayed, logged and stored unchanged.
+        """
         value = self.text(name, max_length=max_length)
         if not _VISIBLE.fullmatch(value):
             raise self.error(self.path(name), "must be visible ASCII characters")
@@ -79,19 +87,19 @@ class Fields:
         return value
 
     def hex(self, name: str, size: int) -> bytes:
-        """A lower-case hex string of `size` bytes."""
+        """Take a lower-case hex string of exactly `size` bytes."""
         value = self.take(name)
         if not isinstance(value, str) or len(value) != 2 * size or not _HEX.fullmatch(value):
             raise self.error(self.path(name), f"must be {2 * size} lower-case hex digits")
         return bytes.fromhex(value)
 
     def hexes(self, name: str, size: int, *, max_length: int) -> tuple[bytes, ...]:
-        """A list of lower-case hex strings of `size` bytes each."""
+        """Take a list of lower-case hex strings of `size` bytes each."""
         entries, names = self._entries(name, max_length)
         return tuple(entries.hex(each, size) for each in names)
 
     def data(self, name: str, *, low: int = 0, high: int) -> bytes:
-        """A lower-case hex string of `low` to `high` bytes."""
+        """Take a lower-case hex string of `low` to `high` bytes."""
         value = self.take(name)
         if not isinstance(value, str) or len(value) > 2 * high or len(value) % 2 or not _HEX.fullmatch(value):
             raise self.error(self.path(name), f"must be at most {2 * high} lower-case hex digits")
@@ -100,7 +108,7 @@ class Fields:
         return bytes.fromhex(value)
 
     def optional_hex(self, name: str, size: int) -> bytes:
-        """As `hex`, or the empty string for "none"."""
+        """Take a hex string of `size` bytes, or an empty string, for which b"" is returned."""
         if self._left.get(name) == "":
             self.take(name)
             return b""
@@ -113,11 +121,11 @@ class Fields:
         return value
 
     def object(self, name: str) -> Self:
-        """An object, to be read and ended by the caller."""
+        """Take a nested object, and return a reader on which the caller must call `Fields.end`."""
         return type(self)(self.take(name), self.path(name))
 
     def objects(self, name: str, *, max_length: int = 256) -> list[Self]:
-        """A list of objects, each to be read and ended by the caller."""
+        """Take a list of objects, and return readers on which the caller must call `Fields.end`."""
         entries, path = self.list(name, max_length=max_length), self.path(name)
         return [type(self)(entry, f"{path}[{position}]") for position, entry in enumerate(entries)]
 
@@ -137,32 +145,36 @@ class Fields:
         max_length: int = 256,
         repeated: bool = False,
     ) -> tuple[str, ...]:
+        """Take a list of non-empty strings. Duplicates are rejected unless `repeated` is set."""
         values = self.list(name, max_length=max_length)
         for position, value in enumerate(values):
             if not isinstance(value, str) or not value or (choices is not None and value not in choices):
-                wanted = f"one of {', '.join(choices)}" if choices else "text"
-                raise self.error(f"{self.path(name)}[{position}]", f"must be {wanted}")
+                expected = f"one of {', '.join(choices)}" if choices else "text"
+                raise self.error(f"{self.path(name)}[{position}]", f"must be {expected}")
         if not repeated and len(set(values)) != len(values):
             raise self.error(self.path(name), "has an entry twice")
         return tuple(values)
 
     def integers(self, name: str, *, low: int = 0, high: int, max_length: int) -> tuple[int, ...]:
-        """A list of integers from `low` to `high`."""
+        """Take a list of integers from `low` to `high`."""
         entries, names = self._entries(name, max_length)
         return tuple(entries.integer(each, low=low, high=high) for each in names)
 
     def _entries(self, name: str, max_length: int) -> tuple["Fields", tuple[str, ...]]:
-        """A list as fields that are called name[0], name[1]..., and their names."""
+        """Take a list, and return a reader with the fields name[0], name[1], ... and these names."""
         values = self.list(name, max_length=max_length)
         named = {f"{name}[{position}]": value for position, value in enumerate(values)}
         return Fields(named, self._path), tuple(named)
 
     def version(self, expected: int = 1) -> None:
-        # By type too: True equals 1 in Python, and would be a second text of the same object (R8).
+        """Take the field "v", and check that it has the expected format version."""
+        # The type is checked too. True equals 1 in Python, and would be a second encoding of the same object
+        # (R8).
         value = self.take("v")
         if type(value) is not int or value != expected:
             raise self.error(self.path("v"), f"unknown version, this software knows {expected}")
 
     def end(self) -> None:
+        """Raise an error if any field has not been taken."""
         if self._left:
             raise self.error(self.path(min(self._left)), "unknown field")

@@ -1,7 +1,8 @@
-"""The word by which one holder stops a vault: from then on nobody signs, exports, or adds or erases a group.
+"""The signed statement with which a single holder freezes a vault.
 
-What heals a vault goes on: Refresh, Recovery, Reshare, changes of roles and of the policy. The next policy
-that the Main group approves lifts it, also one that changes nothing: it was asked for later.
+A frozen vault does not sign, export, or add or erase a group. Requests that repair a vault still work:
+Refresh, Recovery, Reshare, RoleChange and PolicyChange. A PolicyChange that was requested after the freeze
+lifts it once the Main group approves, even if the policy stays the same.
 """
 
 from collections.abc import Callable
@@ -23,15 +24,19 @@ from wire.signatures import verify_signature
 # Request types that a freeze stops.
 STOPPED = (SIGN, EXPORT, KEY_GEN_FROM_KEY_GROUP, ERASE)
 MAX_REASON = 500
-# How far its time may lie ahead of the reader's clock: until then no vote could lift it.
+# How far the time of a freeze may be ahead of the verifier's clock. No vote can lift a freeze before that
+# time.
 MAX_AHEAD_MS = 5 * 60 * 1000
 _TAG = "quorate/freeze/v1"
 
 
 @dataclass(frozen=True)
 class Freeze(Record):
-    """card: of the holder who says it; time: Unix milliseconds; signature: by the holder's node, or
-    empty; passkey: else the vote of one on that card for `digest`."""
+    """A freeze by the holder whose `card` it contains. `time` is in Unix milliseconds.
+
+    It carries either the `signature` of the holder's node, or a `passkey` approval of the freeze's digest by
+    a passkey on the card.
+    """
 
     NAME, VERSION = "freeze", 1
 
@@ -43,16 +48,16 @@ class Freeze(Record):
     passkey: Annotated[PasskeyApproval | None, one(PasskeyApproval)] = None
 
     def digest(self) -> bytes:
-        """32 bytes: what node or passkey sign."""
-        said = {"vault_id": self.vault_id, "node_id": self.card.node_id}
-        return tagged_hash(_TAG, canonical_bytes({**said, "time": self.time, "reason": self.reason}))
+        """Return the 32-byte hash that the node or the passkey signs."""
+        subject = {"vault_id": self.vault_id, "node_id": self.card.node_id}
+        return tagged_hash(_TAG, canonical_bytes({**subject, "time": self.time, "reason": self.reason}))
 
     def signed_by(self, sign: Callable[[bytes], bytes]) -> Self:
-        """The same, signed by the holder's node."""
+        """Return a copy that is signed with the key of the holder's node."""
         return replace(self, signature=sign(self.digest()))
 
     def verify(self) -> None:
-        """Whether the holder whose card it has said this. Raises WireError."""
+        """Raise `WireError` unless the holder of the enclosed card signed this freeze."""
         if self.passkey is None:
             if not verify_signature(self.card.signing_key, self.digest(), self.signature):
                 raise WireError("freeze.signature", "is not the holder's")

@@ -1,4 +1,4 @@
-"""JSON objects as API clients write them, in which null counts as absent."""
+"""A field reader for JSON objects from API clients, in which null counts as absent."""
 
 from collections.abc import Mapping
 
@@ -7,19 +7,19 @@ from wire.fields import Fields, WireError
 
 
 class MissingField(WireError):
-    """A required field is absent. The API answers this with its own error code."""
+    """A required field is absent. The API reports this with a separate error code."""
 
     def __init__(self, field: str) -> None:
         super().__init__(field, "is required")
 
 
 class GivenFields(Fields):
-    """An object of an API request's body."""
+    """A reader for an object in the body of an API request."""
 
     def __init__(self, value: Json, path: str) -> None:
-        given = isinstance(value, Mapping)
+        is_object = isinstance(value, Mapping)
         super().__init__(
-            {name: each for name, each in value.items() if each is not None} if given else value, path
+            {name: item for name, item in value.items() if item is not None} if is_object else value, path
         )
 
     def take(self, name: str) -> Json:

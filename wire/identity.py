@@ -1,4 +1,4 @@
-"""Node identities that certify themselves (R4), and the signed card that describes a holder (R7)."""
+"""Self-certifying node identities (R4), and the signed card that describes a holder (R7)."""
 
 from dataclasses import dataclass
 from functools import lru_cache
@@ -15,36 +15,37 @@ from wire.signatures import verify_signature
 
 NODE_ID_PREFIX = "quo"
 KINDS = ("api", "service")
-# How a holder's vote is given: by its node, or by a passkey as well. `passkey`: the node may follow the
-# passkey by itself where its own rules say so (R10); `both`: its operator confirms each time.
+# The methods by which a holder votes. With `node`, the node's signature is enough. With `passkey`, a passkey
+# signature is needed too, and the node may follow the passkey automatically if its own rules allow that
+# (R10). With `both`, the node's operator also confirms each vote.
 NODE, PASSKEY, BOTH = "node", "passkey", "both"
 METHODS = (NODE, PASSKEY, BOTH)
 _CARD_TAG = "quorate/holder-card/v1"
 
 
 def identity_hash(signing_key: bytes, encryption_key: bytes) -> bytes:
-    """SHA-256(signing key || encryption key), 32 bytes (R4)."""
+    """Return SHA-256(signing key || encryption key), 32 bytes (R4)."""
     return sha256(signing_key + encryption_key).digest()
 
 
 @lru_cache(maxsize=4096)
 def node_id(signing_key: bytes, encryption_key: bytes) -> str:
-    """The node id: "quo" and base58 of the identity hash."""
+    """Return the node id for these public keys: "quo" followed by the identity hash in Base58."""
     return NODE_ID_PREFIX + b58encode(identity_hash(signing_key, encryption_key))
 
 
 def fingerprint_words(signing_key: bytes, encryption_key: bytes) -> str:
-    """Twelve words of BIP 39's English list for the first 128 bits of the identity hash (R4)."""
+    """Return a node's fingerprint: 128 bits of its identity hash as 12 English BIP 39 words (R4)."""
     return Mnemonic("english").to_mnemonic(identity_hash(signing_key, encryption_key)[:16])
 
 
 @dataclass(frozen=True)
 class HolderCard:
-    """What a holder says about itself, signed by its identity key.
+    """A holder's description of itself, signed with its identity key.
 
-    kind: "service" for a node that the coordinator's operator hosts (counted by R1), else "api".
-    version: rises with every change; method: how its vote is given (R7).
-    credentials: the passkeys that may vote for it.
+    `kind` is "service" for a node that the coordinator's operator hosts, which R1 counts, and "api"
+    otherwise. `version` increases with every change. `method` tells how the holder votes (R7), and
+    `credentials` are the passkeys that may vote for the holder.
     """
 
     signing_key: bytes
@@ -60,6 +61,7 @@ class HolderCard:
         return node_id(self.signing_key, self.encryption_key)
 
     def body(self) -> dict[str, Json]:
+        """Return the JSON object that the card's signature covers."""
         return {
             "v": 1,
             "node_id": self.node_id,
@@ -86,7 +88,7 @@ class HolderCard:
 
     @classmethod
     def from_json(cls, value: Json, path: str = "holder_card") -> "HolderCard":
-        """Parse and verify a card. Raises WireError that names the field."""
+        """Parse a card and verify its signature. Raises `WireError`, which names the invalid field."""
         outer = Fields(value, path)
         fields = outer.object("card")
         signature = outer.hex("signature", 64)
@@ -109,7 +111,7 @@ class HolderCard:
             raise WireError(fields.path("credentials"), "the same credential is there twice")
         if card.needs_passkey and not card.credentials:
             raise WireError(fields.path("method"), "needs a passkey, and the card has none")
-        # R4: the id is derived, so a card cannot claim another node's id.
+        # The id is derived from the keys, so a card cannot claim another node's id (R4).
         if claimed_id != card.node_id:
             raise WireError(fields.path("node_id"), "is not the id of these keys")
         if not verify_signature(card.signing_key, card.signed_bytes(), signature):

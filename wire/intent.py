@@ -1,6 +1,6 @@
-"""The intent: the canonical JSON of all that a request would do.
+"""The intent: a canonical JSON document that describes everything that a request would do.
 
-Its digest is what people and nodes approve (R8).
+Members and nodes approve the intent's digest (R8).
 """
 
 from collections.abc import Sequence
@@ -40,27 +40,30 @@ SIGN = "Sign"
 IMPORT, EXPORT = "Import", "Export"
 ROLE_CHANGE, POLICY_CHANGE = "RoleChange", "PolicyChange"
 ERASE = "Erase"
-# Those that make a share set.
+# The request types that create a share set.
 SHARING_TYPES = (KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY, REFRESH, RESHARE, IMPORT)
-# Those that give a vault its key.
+# The request types that give a vault its key.
 FIRST_TYPES = (KEY_GEN, IMPORT)
-# Those that run no protocol: they change what the nodes know about a vault (docs/protocol.md).
+# Governance changes run no protocol. They change only what the nodes know about a vault (docs/protocol.md).
 DECREE_TYPES = (ROLE_CHANGE, POLICY_CHANGE)
 TYPES = (*SHARING_TYPES, SIGN, EXPORT, *DECREE_TYPES, ERASE)
 CURVES = CURVE_NAMES
 REQUESTER_KINDS = ("member", "robot")
-# What becomes of the old Main group when another is promoted (R16).
+# The possible fates of the old Main group when another group is promoted (R16).
 RETIRED, CONVERTED = "retired", "signing"
-MAX_LIFETIME_MS = 7 * 24 * 3600 * 1000  # R15: expiry minus not-before
+MAX_LIFETIME_MS = 7 * 24 * 3600 * 1000  # The limit for `expires` minus `not_before` (R15).
 _MAX_RETIRED = 16
 _DIGEST_TAG = b"quorate/intent/v1"
-# To check a point of Ed25519 takes longer than to read an intent.
+# Root keys are cached, because validating an Ed25519 point takes longer than parsing an intent.
 _root_key = lru_cache(maxsize=256)(ExtendedPublicKey)
 
 
 @dataclass(frozen=True)
 class Requester(Record):
-    """Who asked: a member or a robot of the organisation, and the public API key (hex) that signed."""
+    """The member or service account ("robot") that created a request.
+
+    `api_key` is the public API key that signed the request, in hex.
+    """
 
     kind: Annotated[str, text(choices=REQUESTER_KINDS)]
     id: Annotated[str, text(max_length=64)]
@@ -69,11 +72,12 @@ class Requester(Record):
 
 @dataclass(frozen=True)
 class GroupReference(Record):
-    """A group, its roster and a share set of it.
+    """A reference to a group, its manifest and one of its share sets.
 
-    manifest_hash: 32 bytes. certificate_hash: for a source, of the set that deals, 32 bytes; for a target, of
-    the set that the group holds before, empty when it holds none. epoch: for a source, of that set; for a
-    target, of the set that would be made, or where none is made, of the one that it holds.
+    For a source group, `certificate_hash` and `epoch` identify the share set that is used. For a target
+    group, `certificate_hash` identifies the share set that the group holds before the request, and is empty
+    if it holds none. A target's `epoch` is that of the new share set, or of the current one if the request
+    creates none.
     """
 
     group_id: Id
@@ -91,7 +95,7 @@ class GroupReference(Record):
 
 @dataclass(frozen=True)
 class ExpectedKey(Record):
-    """A root key that must not change. root_key: encoded point; chain_code: 32 bytes."""
+    """A root key that must not change. `root_key` is the encoded curve point."""
 
     curve: Annotated[str, text(choices=CURVES)]
     root_key: Annotated[bytes, data(high=33)]
@@ -103,17 +107,17 @@ class ExpectedKey(Record):
             raise WireError(fields.path("root_key"), f"must be {2 * size} lower-case hex digits")
 
     def extended(self, rule: str = "") -> ExtendedPublicKey:
-        """rule: for children."""
+        """Return the extended public key, which derives child keys by `rule` (`mpc.xpub`)."""
         return _root_key(self.curve, self.root_key, self.chain_code, rule=rule)
 
     def child(self, path: Sequence[int], rule: str = "") -> bytes:
-        """The public key at a non-hardened path, encoded. Raises what ExtendedPublicKey.child raises."""
+        """Return the encoded public key at a non-hardened path. Raises as `ExtendedPublicKey.child` does."""
         return self.extended(rule).derive(path).key
 
 
 @dataclass(frozen=True)
 class Replacement(Record):
-    """A node of the target group that another one takes the place of; its old id is revoked (R6)."""
+    """The replacement of a node in the target group by a new node. The old node id is revoked (R6)."""
 
     old: Id
     new: Id
@@ -121,8 +125,11 @@ class Replacement(Record):
 
 @dataclass(frozen=True)
 class RetiredSets(Record):
-    """All sets of a group up to an epoch, whose certified one has this hash; erased once the request has made
-    its own (R26)."""
+    """All share sets of a group up to `epoch`, which a request retires.
+
+    `certificate_hash` identifies the certified set of that epoch. The sets are erased after the request has
+    created its own share set (R26).
+    """
 
     group_id: Id
     epoch: Positive
@@ -131,21 +138,24 @@ class RetiredSets(Record):
 
 @dataclass(frozen=True)
 class Intent(Record):
-    """All that a request would do.
+    """Everything that a request would do. Times are in Unix milliseconds.
 
-    domain: authority domain (R2); source: the share set that deals, signs or is exported, None for KeyGen and
-    Import (for RoleChange and PolicyChange the Main set whose holders decide; a RoleChange whose Main is lost
-    names a Recovery set); target: the group that gets shares (RoleChange: the group that becomes Main; Sign,
-    Export and PolicyChange: the source again); expected: root keys that must stay, sign, leave or come in,
-    empty for KeyGen; eligible: source holders that may vote and take part, the preferred first (R21); sign,
-    export, importer: of the type with that name only, and then alone is the member there; new_policy_hash:
-    PolicyChange only; original_main: RoleChange only, RETIRED or CONVERTED; operators_needed: how few
-    operators could use the key afterwards (R29); overlap_accepted: the requester knows that source and target
-    group are nearly the same people (R29); protocol: "" where no ceremony runs; times in Unix milliseconds;
-    nonce: 32 bytes; policy_hash: 32 bytes (R12).
-
-    In an Erase, the source is the Main group and the target is the group whose shares are erased. If that is
-    a Recovery group, remaining_recovery is the certificate hash of another Recovery group, or empty for none.
+    * `source` is the share set that deals, signs or is exported, and is None for KeyGen and Import. For
+      RoleChange, PolicyChange and Erase it is the Main set, whose holders decide. A RoleChange whose Main
+      group is lost names a Recovery set.
+    * `target` is the group that receives shares. For RoleChange it is the group that becomes Main, and for
+      Erase the group whose shares are erased. For Sign, Export and PolicyChange it repeats the source.
+    * `expected` lists the root keys that are preserved, used, exported or imported. It is empty for KeyGen.
+    * `eligible` lists the source holders that may vote and take part, in order of preference (R21).
+    * `sign`, `export` and `importer` are present only in the request type of that name.
+    * `policy_hash` identifies the current policy (R12). `new_policy_hash` is for PolicyChange only.
+    * `original_main` is for RoleChange only, and is `RETIRED` or `CONVERTED`.
+    * `operators_needed` is the smallest number of operators who could use the key afterwards (R29).
+    * `overlap_accepted` means that the requester knows that nearly the same people hold the source and target
+      groups (R29).
+    * `protocol` is "" if no ceremony runs, and `domain` is the authority domain (R2).
+    * `remaining_recovery` is for the Erase of a Recovery group. It is the certificate hash of another
+      Recovery group, or empty if none remains.
     """
 
     NAME, VERSION = "intent", 1
@@ -189,15 +199,14 @@ class Intent(Record):
 
     @cached_property
     def readings(self) -> tuple[Reading, ...]:
-        """What a Sign request signs, as people and rules are to see it: payload by payload, or message by
-        message (R34)."""
+        """Return a Sign request's decoded payloads or messages, as approvers and rules see them (R34)."""
         return read(self.sign, self._root(self.sign)) if self.sign else ()
 
     def _root(self, batch: Batch) -> ExtendedPublicKey:
         return next(key for key in self.expected if key.curve == batch.curve).extended(batch.rule)
 
     def digest(self) -> bytes:
-        """SHA-256("quorate/intent/v1" || JCS(intent)), 32 bytes."""
+        """Return SHA-256("quorate/intent/v1" || JCS(intent)), 32 bytes."""
         return self._digest
 
     @cached_property
@@ -207,14 +216,17 @@ class Intent(Record):
     @classmethod
     def _read(cls, data: bytes) -> Self:
         intent = super()._read(data)
-        # An intent has one text (R8), so it need not be written again to be hashed.
+        # An intent has only one encoding (R8), so the input can be hashed without serializing it again.
         vars(intent)["_digest"] = intent_digest(data)
         return intent
 
     def check(self, fields: Fields) -> None:
-        """What a type does not use is empty, so that no two texts mean the same."""
+        """Check that the fields fit the request type.
 
-        def need(condition: bool, field: str, message: str) -> None:
+        Fields that the type does not use must be empty, so that no two encodings have the same meaning.
+        """
+
+        def require(condition: bool, field: str, message: str) -> None:
             if not condition:
                 raise WireError(fields.path(field), f"{message} for {self.type}")
 
@@ -223,57 +235,63 @@ class Intent(Record):
             ("export", EXPORT, self.export),
             ("import", IMPORT, self.importer),
         ):
-            need(
+            require(
                 (member is None) == (self.type != type),
                 name,
                 "is missing" if member is None else "is unknown",
             )
 
-        fresh, unknown = self.type in FIRST_TYPES, self.type == KEY_GEN
-        need((self.source is None) == fresh, "source", "must be null" if fresh else "is missing")
-        need(
-            tuple(key.curve for key in self.expected) == (() if unknown else self.curves),
-            "expected",
-            "must be empty" if unknown else "must have one entry for each of curves in that order",
+        has_no_source, is_key_gen = self.type in FIRST_TYPES, self.type == KEY_GEN
+        require(
+            (self.source is None) == has_no_source,
+            "source",
+            "must be null" if has_no_source else "is missing",
         )
-        need(bool(self.eligible) != fresh, "eligible", "must be empty" if fresh else "is empty")
-        need(
+        require(
+            tuple(key.curve for key in self.expected) == (() if is_key_gen else self.curves),
+            "expected",
+            "must be empty" if is_key_gen else "must have one entry for each of curves in that order",
+        )
+        require(
+            bool(self.eligible) != has_no_source, "eligible", "must be empty" if has_no_source else "is empty"
+        )
+        require(
             self.source is None or self.source.certificate_hash != b"",
             "source.certificate_hash",
             "must not be empty",
         )
-        need(bool(self.protocol) == self.runs_ceremony, "protocol", "is wrong")
-        need(not self.replaces or self.type in (RECOVERY, RESHARE), "replaces", "must be empty")
-        need(not self.retires or self.makes_shares or self.type == ERASE, "retires", "must be empty")
-        need(
+        require(bool(self.protocol) == self.runs_ceremony, "protocol", "is wrong")
+        require(not self.replaces or self.type in (RECOVERY, RESHARE), "replaces", "must be empty")
+        require(not self.retires or self.makes_shares or self.type == ERASE, "retires", "must be empty")
+        require(
             not self.remaining_recovery or (self.type, self.target.role) == (ERASE, "recovery"),
             "remaining_recovery",
             "is unknown",
         )
-        need(
+        require(
             bool(self.new_policy_hash) == (self.type == POLICY_CHANGE),
             "new_policy_hash",
             "must name a policy in a PolicyChange only; is wrong",
         )
-        need(
+        require(
             bool(self.original_main) == (self.type == ROLE_CHANGE), "original_main", "is for RoleChange only"
         )
-        need(self.sign is None or self.sign.curve in self.curves, "curves", "lacks that of the scheme")
+        require(self.sign is None or self.sign.curve in self.curves, "curves", "lacks that of the scheme")
         if self.sign is not None and self.sign.payloads:
             self._check_payloads(self.sign, fields.path("sign"))
 
     def _check_payloads(self, batch: Batch, path: str) -> None:
-        """Nobody can show one thing and have another signed (R34)."""
+        """Check that the items follow from the payloads, so that what is shown is what is signed (R34)."""
         try:
-            right = derived(batch, self._root(batch))
+            expected_batch = derived(batch, self._root(batch))
         except WireError as error:
             raise WireError(f"{path}.{error.field}", error.message) from None
         except MPCError as error:
             raise WireError(f"{path}.payloads", str(error)) from None
-        if right != batch:
+        if expected_batch != batch:
             raise WireError(f"{path}.items", "are not what the payloads give")
 
 
 def intent_digest(encoded: bytes) -> bytes:
-    """The digest of a canonical intent, 32 bytes."""
+    """Return the 32-byte digest of a canonically encoded intent."""
     return sha256(_DIGEST_TAG + encoded).digest()

@@ -1,7 +1,7 @@
-"""The word of a holder's node that its operator has compared and pinned another node (R5).
+"""An introduction: a node's signed statement that its operator has verified and pinned another node (R5).
 
-It is for one request, whose digest binds organisation, vault, groups, roster and expiry: shown with another
-one it says nothing.
+An introduction is valid for a single request, whose digest binds the organisation, vault, groups, roster and
+expiry. It means nothing for any other request.
 """
 
 from dataclasses import dataclass
@@ -19,8 +19,10 @@ _TAG = "quorate/introduction/v1"
 
 @dataclass(frozen=True)
 class Introduction(Signed):
-    """digest: of the request; node_id, keys and kind: of the node that was compared, as the operator pinned
-    it; introducer: node id of who says it; signature: its identity key's."""
+    """An introduction of the node `node_id`, signed with the identity key of the node `introducer`.
+
+    `digest` is the request's digest. The keys and `kind` are those that the introducer's operator pinned.
+    """
 
     NAME, VERSION = "introduction", 1
 
@@ -38,10 +40,10 @@ class Introduction(Signed):
         return tagged_hash(_TAG, self.digest, *keys, *(text.encode() for text in texts))
 
     def names(self, card: HolderCard) -> bool:
-        """Whether it is about this very node, run by whom the card says (R1)."""
+        """Return whether the introduction has the card's node id and the card's kind of operator (R1)."""
         return (self.node_id, self.kind) == (card.node_id, card.kind)
 
     def check(self, fields: Fields) -> None:
-        # R4: so that the id alone tells which keys were compared.
+        # The id must follow from the keys, so that the id alone tells which keys were verified (R4).
         if self.node_id != identity.node_id(self.signing_key, self.encryption_key):
             raise WireError(fields.path("node_id"), "is not the id of these keys")

@@ -1,4 +1,4 @@
-"""How long a chain takes what a Sign request signs: people decide about it in their own time."""
+"""Notes on how long a Solana transaction stays valid, which matters because approvers take their time."""
 
 from collections.abc import Iterator
 
@@ -13,12 +13,12 @@ LAPSES = (
 
 
 def notes(batch: Batch) -> Iterator[str]:
-    """What whoever asks or approves should know about that, each thing once."""
+    """Yield notes for requesters and approvers on when the batch's transactions expire, each once."""
     if batch.scheme not in (ED25519, ED25519_COBO):
         return
     messages = [each.message for each in batch.items] or [each.data for each in batch.payloads]
-    read = (reader.transaction(batch.scheme, batch.hash, each) for each in messages)
-    nonces = dict.fromkeys(each.durable_nonce for each in read if isinstance(each, solana.Message))
+    transactions = (reader.transaction(batch.scheme, batch.hash, each) for each in messages)
+    nonces = dict.fromkeys(each.durable_nonce for each in transactions if isinstance(each, solana.Message))
     for nonce in nonces:
         if nonce:
             yield f"It has a durable nonce: it stays good until it is sent, or the nonce of {nonce} changes."

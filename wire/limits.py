@@ -1,12 +1,15 @@
-"""How much a node's call carries: the coordinator refuses more, and nodes send the rest in the next one
-(docs/protocol.md)."""
+"""Size limits for requests to the node API (docs/protocol.md).
+
+The coordinator rejects larger requests, and nodes send the remainder in their next request.
+"""
 
 from collections.abc import Mapping
 
-# How long the coordinator may wait for news.
+# The longest time for which the coordinator holds a long poll.
 MAX_WAIT_MS = 25_000
 
-# Of `sync`. One round of many signing sessions has a message for each other signer in each.
+# The limits for the lists in a `sync` request. One round of many signing sessions has a message for every
+# other signer in every session.
 MAX_ITEMS: Mapping[str, int] = {
     "decisions": 1000,
     "refusals": 1000,
@@ -15,23 +18,25 @@ MAX_ITEMS: Mapping[str, int] = {
     "evidence": 16,
     "cards": 1,
 }
-# Requests that the node has dealt with, and ceremonies that it is in.
+# The numbers of requests that a node reports as handled, and of ceremonies in which it takes part.
 MAX_KNOWN = 1000
 MAX_CEREMONIES = 128
-# Groups whose newest epoch it tells, and share sets in a backup.
+# The numbers of groups whose latest epoch a node reports, and of share sets in a backup.
 MAX_EPOCHS = 256
 MAX_BACKED_UP = 256
-# Words about the audit log.
+# The number of signed statements about the audit log.
 MAX_WORDS = 16
-# Characters of why a node refuses a request.
+# The lengths of the code and the reason with which a node refuses a request, in characters.
 MAX_CODE, MAX_REASON = 64, 500
 
-# Of `history`: digests to compare, and requests that are handed in.
+# The limits of a `history` request: digests to compare, and past requests to submit.
 MAX_DIGESTS, MAX_PAST = 1000, 20
 
-# Of `introductions`: words that are handed in; requests to ask about are up to MAX_KNOWN.
+# The number of introductions that an `introductions` request submits. It may ask about up to `MAX_KNOWN`
+# requests.
 MAX_INTRODUCTIONS = 256
 
-# Of `wallets`, both ways: ceremonies, sets and reports; and the characters of a message to sign.
+# The limits of a `wallets` request and its response: the number of ceremonies, share sets and reports, and
+# the length of a message to sign, in characters.
 MAX_WALLET_ITEMS = 256
 MAX_WALLET_MESSAGE = 204_800

@@ -32,9 +32,9 @@ _HOLDERS = Form(
 
 @dataclass(frozen=True)
 class Manifest(Record):
-    """Roster of a group: who holds which index, t-of-n, role and epoch.
+    """The roster of a group, with its threshold, role and epoch.
 
-    holders: cards in index order; the holder at position i has index i + 1.
+    `holders` are the cards in index order. The holder at position i has the index i + 1.
     """
 
     NAME, VERSION = "manifest", 1
@@ -56,7 +56,7 @@ class Manifest(Record):
         return tuple(card.node_id for card in self.holders)
 
     def index_of(self, node_id: str) -> int:
-        """The 1-based index of a member. Raises KeyError for others."""
+        """Return the 1-based index of a holder. Raises `KeyError` if the node is not a holder."""
         for index, card in enumerate(self.holders, start=1):
             if card.node_id == node_id:
                 return index
@@ -66,14 +66,14 @@ class Manifest(Record):
         return self.holders[self.index_of(node_id) - 1]
 
     def service_members(self) -> int:
-        """How many holders are nodes of the service itself (R1)."""
+        """Return how many of the holders are service signers (R1)."""
         return sum(card.kind == "service" for card in self.holders)
 
     def to_json(self) -> dict[str, Json]:
         return {**super().to_json(), "participants": self.participants}
 
     def hash(self) -> bytes:
-        """32 bytes that an intent names."""
+        """Return the 32-byte hash by which an intent refers to this manifest."""
         return self._hash
 
     @cached_property
@@ -93,7 +93,7 @@ class Manifest(Record):
 
 
 def check_distinct(holders: tuple[HolderCard, ...]) -> None:
-    """R7: one identity key or credential under two holders makes the manifest invalid. Raises WireError."""
+    """Raise `WireError` if two holders share an identity key or a passkey (R7)."""
     for name in ("node_id", "signing_key", "encryption_key"):
         if len({getattr(card, name) for card in holders}) != len(holders):
             raise WireError("manifest.holders", f"two holders have the same {name}")

@@ -36,13 +36,16 @@ from wire.manifest import Manifest
 from wire.policy import Spending, VaultPolicy
 
 JOINS, LEAVES, STAYS = "joins", "leaves", "stays"
-# Marks a recipient whose address resembles a known one.
+# This text marks a recipient whose address resembles a known address.
 LOOKALIKE = "MIND: this looks like"
 
 
 @dataclass(frozen=True)
 class MemberChange:
-    """A holder of the target group. fate: JOINS, LEAVES or STAYS; service: run by the service itself."""
+    """What happens to one holder of the target group.
+
+    `fate` is `JOINS`, `LEAVES` or `STAYS`, and `service` is true for a service signer.
+    """
 
     node_id: str
     service: bool
@@ -51,8 +54,11 @@ class MemberChange:
 
 @dataclass(frozen=True)
 class Change:
-    """One line of "what changes"; alarm: afterwards less stands between the key and its misuse; in_book: it
-    is an entry of the address book."""
+    """One row of the list of changes that approvers see.
+
+    `alarm` means that the key is less protected afterwards. `in_book` means that the row is an entry of the
+    address book.
+    """
 
     what: str
     before: str
@@ -68,10 +74,10 @@ class Quorum(NamedTuple):
 
 @dataclass(frozen=True)
 class Context:
-    """What the reader knows of the vault beside the request's documents.
+    """Facts about the vault that the request's documents do not contain.
 
-    old_main: of the Main group that a Recovery or RoleChange replaces, None if it is unknown; lifts_freeze:
-    a freeze is in force that is older than the request.
+    `old_main` is the quorum of the Main group that a Recovery or RoleChange replaces, or None if it is
+    unknown. `lifts_freeze` means that a freeze is in force that is older than the request.
     """
 
     old_main: Quorum | None = None
@@ -80,8 +86,12 @@ class Context:
 
 @dataclass(frozen=True)
 class Meaning:
-    """What the intent says. beside_service: holders needed beside the service's own (R1); operators_needed:
-    how few operators could use the key afterwards (R29); digest: recomputed from the intent, hex."""
+    """The summary of an intent that approvers see.
+
+    `digest` is recomputed from the intent, in hex. `beside_service` is the number of holders that are needed
+    in addition to the service signers (R1). `operators_needed` is the smallest number of operators who could
+    use the key afterwards (R29).
+    """
 
     intent: Intent
     digest: str
@@ -95,7 +105,7 @@ class Meaning:
 
 
 def meaning(documents: "Documents") -> Meaning:
-    """All of it."""
+    """Build the complete summary of a request: headline, changes, holders, guarantees and warnings."""
     intent, manifest = documents.intent, documents.manifest
     return Meaning(
         intent=intent,
@@ -111,13 +121,16 @@ def meaning(documents: "Documents") -> Meaning:
 
 
 def sentence(documents: "Documents") -> str:
-    """What it would do, in one sentence or two."""
+    """Return one or two sentences that state what the request would do."""
     return _SENTENCES[documents.intent.type](documents)
 
 
 @dataclass(frozen=True)
 class Documents:
-    """The parsed documents of a request; that the intent names their hashes, the reader has checked."""
+    """The parsed documents of a request.
+
+    The caller is responsible for checking that the intent names their hashes (`check_hashes`).
+    """
 
     intent: Intent
     manifest: Manifest
@@ -142,12 +155,15 @@ class Documents:
 
     @property
     def book(self) -> Book:
-        """That of the policy which the intent names; another one could call a thief by any name."""
+        """Return the policy's address book, or an empty one if the intent names another policy.
+
+        An unverified address book could give a thief's address a trusted name.
+        """
         return self.policy.book if self.policy.hash() == self.intent.policy_hash else EMPTY
 
     @property
     def before(self) -> Manifest | None:
-        """The roster that the target group has now, where it has shares already and the documents show it."""
+        """Return the target group's current manifest, if it has shares and the documents include it."""
         return self.source if self.intent.type in (REFRESH, RESHARE) else None
 
     @property
@@ -168,11 +184,9 @@ class Documents:
 
 
 def short(identifier: str) -> str:
-    """The first part of a UUID, enough to tell a site's objects apart by eye."""
+    """Return the first part of a UUID, which is enough for people to tell a coordinator's objects apart."""
     return identifier.split("-")[0]
 
-
-# the verb sentence of each type
 
 _ROLES = {"main": "Main", "signing": "Signing", "recovery": "Recovery"}
 
@@ -287,8 +301,6 @@ _SENTENCES: dict[str, Callable[[Documents], str]] = {
     ERASE: _erase,
 }
 
-# what changes
-
 
 def changes(documents: Documents) -> Iterable[Change]:
     """Yield everything that the request would change."""
@@ -296,7 +308,8 @@ def changes(documents: Documents) -> Iterable[Change]:
     if intent.type == POLICY_CHANGE:
         rules = list(_rules(documents))
         yield from rules
-        # Lifting a freeze is all that a change without changes can be for, even if the reader knows of none.
+        # A PolicyChange that changes nothing can only be meant to lift a freeze, even if no freeze is known
+        # here.
         if documents.context.lifts_freeze or not rules:
             before = "frozen" if documents.context.lifts_freeze else "may be frozen by another holder"
             yield Change("Freeze of the vault", before, "lifted", alarm=True)
@@ -336,6 +349,7 @@ def _replaces_main(documents: Documents) -> bool:
 
 
 def _quorum_before(documents: Documents) -> Quorum | None:
+    """Return the quorum with which the target group's quorum is compared, or None if there is none."""
     if _replaces_main(documents):
         return documents.context.old_main
     source = documents.source
@@ -349,6 +363,7 @@ def _erases_last_recovery(intent: Intent) -> bool:
 
 
 def _rules(documents: Documents) -> Iterable[Change]:
+    """Yield the differences between the current policy and the new policy."""
     policy, new_policy = documents.policy, documents.new_policy or documents.policy
     old, new = policy.to_json(), new_policy.to_json()
     for name in (*old, *(name for name in new if name not in old)):
@@ -356,15 +371,17 @@ def _rules(documents: Documents) -> Iterable[Change]:
         if name not in ("predecessor", "v", "creators", "book", "spending") and before != after:
             yield Change(_RULES.get(name, name), _value(before), _value(after), _looser(name, before, after))
     for type in dict.fromkeys((*policy.creators, *new_policy.creators)):
-        were, are = (list[Json](each.creators.get(type, ())) for each in (policy, new_policy))
-        if were != are or (type in policy.creators) != (type in new_policy.creators):
-            more = any(who not in were for who in are)
-            yield Change(f"Who may ask for {type}", _value(were), _value(are), more)
+        old_creators, new_creators = (
+            list[Json](each.creators.get(type, ())) for each in (policy, new_policy)
+        )
+        if old_creators != new_creators or (type in policy.creators) != (type in new_policy.creators):
+            is_wider = any(creator not in old_creators for creator in new_creators)
+            yield Change(f"Who may ask for {type}", _value(old_creators), _value(new_creators), is_wider)
     # Export approvals and spending tiers also protect the policy itself (VaultPolicy.approvals).
     holders = documents.manifest.participants
-    needed, then = (each.approvals(POLICY_CHANGE, holders) for each in (policy, new_policy))
-    if then < needed and needed > policy.required_approvals:
-        yield Change("Approvals of a PolicyChange, at least", str(needed), str(then), alarm=True)
+    needed, needed_after = (each.approvals(POLICY_CHANGE, holders) for each in (policy, new_policy))
+    if needed_after < needed and needed > policy.required_approvals:
+        yield Change("Approvals of a PolicyChange, at least", str(needed), str(needed_after), alarm=True)
     yield from _book(policy.book, new_policy.book)
     if policy.spending != new_policy.spending:
         yield Change(
@@ -376,7 +393,10 @@ def _rules(documents: Documents) -> Iterable[Change]:
 
 
 def _book(old: Book, new: Book) -> Iterable[Change]:
-    """Payees and tokens one by one. What is new or another is what nodes may now pay, or count otherwise."""
+    """Yield a change for each recipient and token that differs between two address books.
+
+    A new or changed entry is an alarm, because nodes may then pay a new address or count amounts differently.
+    """
     entries = (
         (
             "Payee",
@@ -385,37 +405,41 @@ def _book(old: Book, new: Book) -> Iterable[Change]:
         ),
         ("Token", _tokens(old), _tokens(new)),
     )
-    for what, before, after in entries:
+    for label, before, after in entries:
         for name in dict.fromkeys((*before, *after)):
             if before.get(name) != after.get(name):
-                known = before.get(name, "none"), after.get(name, "none")
-                yield Change(f"{what} {name}", *known, alarm=name in after, in_book=True)
+                values = before.get(name, "none"), after.get(name, "none")
+                yield Change(f"{label} {name}", *values, alarm=name in after, in_book=True)
 
 
-def _payee(payee: Payee, old: Book) -> str:
-    alike = old.alike(payee.address)
-    mind = f" ({LOOKALIKE} {alike.name}, which is {alike.address})" if alike else ""
-    return f"{payee.address} on {chains.spoken(payee.chain)}{mind}"
+def _payee(recipient: Payee, old: Book) -> str:
+    """Describe a recipient, with a warning if its address resembles one in the `old` address book."""
+    lookalike = old.alike(recipient.address)
+    warning = f" ({LOOKALIKE} {lookalike.name}, which is {lookalike.address})" if lookalike else ""
+    return f"{recipient.address} on {chains.spoken(recipient.chain)}{warning}"
 
 
 def _tokens(book: Book) -> dict[str, str]:
-    said = {}
-    for each in book.tokens:
-        what = f"{each.contract or 'its own coin'}, {each.decimals} decimals"
-        said[f"{each.symbol} on {chains.spoken(each.chain)}"] = what
-    return said
+    descriptions = {}
+    for token in book.tokens:
+        description = f"{token.contract or 'its own coin'}, {token.decimals} decimals"
+        descriptions[f"{token.symbol} on {chains.spoken(token.chain)}"] = description
+    return descriptions
 
 
 def _spending(policy: VaultPolicy) -> str:
-    steps = (f"{each.approvals} above {spoken(each.above, 'or')}" for each in policy.spending)
-    return "; ".join(steps) or "as every signature"
+    tiers = (f"{tier.approvals} above {spoken(tier.above, 'or')}" for tier in policy.spending)
+    return "; ".join(tiers) or "as every signature"
 
 
 def _as_strict(new: Sequence[Spending], old: Sequence[Spending]) -> bool:
-    """Whether no payment needs fewer approvals than before."""
+    """Return whether no payment needs fewer approvals under the `new` spending tiers than under the `old`."""
     return all(
-        any(each.approvals >= step.approvals and within(each.above, step.above) for each in new)
-        for step in old
+        any(
+            new_tier.approvals >= old_tier.approvals and within(new_tier.above, old_tier.above)
+            for new_tier in new
+        )
+        for old_tier in old
     )
 
 
@@ -439,7 +463,7 @@ def _value(value: Json) -> str:
 def _looser(name: str, before: Json, after: Json) -> bool:
     """Return whether the changed value protects less. A setting that is not listed here counts as looser."""
     if name == "export_approvals" and None in (before, after):
-        # It comes and goes with the right to ask for an Export, which has a line of its own.
+        # This setting appears and disappears with the right to request an Export, which has its own row.
         return False
     if not isinstance(before, int) or not isinstance(after, int):
         return True
@@ -449,10 +473,8 @@ def _looser(name: str, before: Json, after: Json) -> bool:
     return name not in ("request_lifetime", "erase_grace", "shared_nodes") or after > before
 
 
-# members, what stays, what to think about
-
-
 def _members(documents: Documents) -> tuple[MemberChange, ...]:
+    """Return for each old and new holder of the target group whether it joins, leaves or stays."""
     intent, manifest = documents.intent, documents.manifest
     if intent.type == ERASE:
         return tuple(MemberChange(each.node_id, each.kind == "service", LEAVES) for each in manifest.holders)
@@ -476,6 +498,7 @@ def _members(documents: Documents) -> tuple[MemberChange, ...]:
 
 
 def _stays(documents: Documents) -> Iterable[str]:
+    """Yield sentences about what the request leaves unchanged."""
     intent = documents.intent
     for key in intent.expected:
         yield f"The {key.curve} root key {key.root_key.hex()} and every address below it"
@@ -504,6 +527,7 @@ def _erase_cautions(documents: Documents) -> Iterable[str]:
 
 
 def _cautions(documents: Documents) -> Iterable[str]:
+    """Yield the warnings that approvers should consider before they approve the request."""
     intent, manifest = documents.intent, documents.manifest
     if intent.type == ERASE:
         yield from _erase_cautions(documents)

@@ -1,7 +1,7 @@
-"""How a node signs its HTTP calls to the coordinator.
+"""The signature with which a node authenticates its HTTP requests to the coordinator.
 
-The signature only keeps strangers out of a node's inbox; nothing that matters rests on it, since approvals
-and protocol messages carry signatures of their own.
+This signature only keeps strangers out of a node's inbox. The security of keys does not depend on it, because
+approvals and protocol messages carry their own signatures.
 """
 
 from collections.abc import Callable
@@ -14,7 +14,7 @@ NODE_HEADER = "X-Quorate-Node"
 TIME_HEADER = "X-Quorate-Time"
 SIGNATURE_HEADER = "X-Quorate-Signature"
 MAX_SKEW_MS = 120_000
-# Cards in one answer of the peers call: the newest.
+# The maximum number of cards in a response of the `peers` endpoint, which returns the newest cards.
 MAX_PEERS = 500
 _TAG = "quorate/node-request/v1"
 
@@ -22,7 +22,9 @@ _TAG = "quorate/node-request/v1"
 def sign_request(
     sign: Callable[[bytes], bytes], *, node_id: str, method: str, path: str, time: int, body: bytes
 ) -> dict[str, str]:
-    """The headers that authenticate a call; `time` in Unix milliseconds, `path` without query."""
+    """Return the headers that authenticate a request. `time` is in Unix milliseconds, and `path` has no
+    query.
+    """
     signature = sign(_signed_bytes(node_id, method, path, time, body))
     return {NODE_HEADER: node_id, TIME_HEADER: str(time), SIGNATURE_HEADER: signature.hex()}
 
@@ -38,7 +40,7 @@ def verify_request(
     signature: bytes,
     now: int,
 ) -> bool:
-    """Whether the call is the node's and its time is within MAX_SKEW_MS of `now`."""
+    """Return whether the node signed the request, and its time is within `MAX_SKEW_MS` of `now`."""
     if abs(now - time) > MAX_SKEW_MS:
         return False
     return verify_signature(verify_key, _signed_bytes(node_id, method, path, time, body), signature)

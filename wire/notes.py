@@ -1,7 +1,7 @@
-"""What each participant tells the others in round 0 of a ceremony (R13, R26, R30).
+"""The handshake notes that each participant sends to the others in round 0 of a ceremony (R13, R26, R30).
 
-The notes travel in the protocol's opaque `notes` field, so the sender's envelope signature and the echo cover
-them.
+The notes travel in the protocol's `notes` field, which the protocol does not interpret. The sender's envelope
+signature and the echo broadcast therefore cover them.
 """
 
 from dataclasses import dataclass
@@ -18,9 +18,10 @@ MAX_SETS = 64
 
 @dataclass(frozen=True)
 class SetNote(Record):
-    """A share set that the sender has had: of which group, epoch and ceremony (session_id, 32 bytes).
+    """A share set that the sender has or once had, identified by its group, epoch and ceremony.
 
-    base: certificate hash of the set that dealt it, empty for KeyGen; state: one of SET_STATES.
+    `base` is the certificate hash of the share set that dealt it, and is empty for KeyGen. `state` is one of
+    `SET_STATES`.
     """
 
     group_id: Id
@@ -33,9 +34,12 @@ class SetNote(Record):
 
 @dataclass(frozen=True)
 class Notes(Record):
-    """decisions: every decision about this digest that the sender knows; sets: its share sets of source and
-    target group, the newest first; abandoned: the statements that it knows of. Whoever reads them verifies
-    their signatures."""
+    """Everything that a participant knows about a request and its share sets when a ceremony starts.
+
+    `decisions` are all decisions about this digest that the sender knows. `sets` are its share sets of the
+    source and target groups, newest first. `abandoned` are the statements about abandoned sets that it knows.
+    The receiver must verify the signatures of the decisions and statements.
+    """
 
     NAME, VERSION, MAX_BYTES = "notes", 1, 1 << 16
 

@@ -1,4 +1,4 @@
-"""Messages of which nobody sees what their signature is good for: digests, and what wraps one (R18)."""
+"""Detection of blind signing: digests, and messages that wrap a digest, hide what they authorize (R18)."""
 
 import re
 from hashlib import sha256
@@ -6,24 +6,27 @@ from hashlib import sha256
 from mpc.encoding import HASH_SIZE
 
 _TYPED_DATA = re.compile(rb"\x19\x01.{64}", re.DOTALL)
-# Of Ethereum, and of chains that have taken its form. A readable one may be a digest too: 2^46 tries find it.
+# The prefix of signed texts on Ethereum and on chains that copied its format. Even a readable text may be a
+# digest, because about 2^46 attempts find a digest that is readable.
 _TEXT = re.compile(rb"\x19[ -~]+ Signed Message:\n")
 _FOR_A_CONTRACT = re.compile(rb"\x19\x00.{52}", re.DOTALL)
-# 05 || rlp([chain id, address, nonce])
+# An EIP-7702 authorization is 05 || rlp([chain id, address, nonce]).
 _AUTHORIZATION = re.compile(rb"\x05[\xc0-\xff].*", re.DOTALL)
 _TAPROOT = 2 * sha256(b"TapSighash").digest()
-# Before the script: version, hashes of outpoints and sequences, outpoint.
-# Behind it: amount, sequence, hash of the outputs, lock time, type.
+# In a BIP 143 preimage, the script follows the version, the hashes of the outpoints and sequences, and the
+# outpoint. After the script come the amount, the sequence, the hash of the outputs, the lock time and the
+# sighash type.
 _BEFORE, _BEHIND = 104, 52
 
 
 def opaque(message: bytes, hash: str) -> str:
-    """What the message is, in words, if it hides what it stands for; else "". hash: one of MESSAGE_HASHES.
+    """Return a description of the message if it hides what its signature authorizes, or else "".
 
-    Bitcoin signs the SHA-256 of a SHA-256, so 32 bytes may be a digest whatever hashes them.
+    `hash` is a key of `MESSAGE_HASHES`. Bitcoin signs the SHA-256 of a SHA-256, so 32 bytes may be a digest
+    whichever hash function is applied to them.
     """
     text = _TEXT.match(message)
-    # No digest begins like a text.
+    # In practice, no digest begins with the prefix of a signed text.
     if len(message) == HASH_SIZE and not text:
         return "32 bytes, as a digest has"
     if hash == "keccak256":
@@ -43,7 +46,11 @@ def opaque(message: bytes, hash: str) -> str:
 
 
 def _spends_segwit(message: bytes) -> bool:
-    """Whether the length fits the script's own, and the type has no more than two bytes, as no text would."""
+    """Return whether the message has the shape of a BIP 143 signature hash preimage.
+
+    Its length must fit the script length that it states, and it must end in two zero bytes, as a sighash type
+    does and no text does.
+    """
     size, wide = message[_BEFORE : _BEFORE + 1], message[_BEFORE + 1 : _BEFORE + 3]
     script = 3 + int.from_bytes(wide, "little") if size == b"\xfd" else 1 + int.from_bytes(size, "little")
     return len(message) == _BEFORE + script + _BEHIND and message.endswith(bytes(2))

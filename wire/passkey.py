@@ -1,7 +1,8 @@
-"""A holder's decision about an intent, signed by a person's passkey (R9).
+"""A holder's decision about an intent, signed with a person's passkey (R9).
 
-What an authenticator signs is fixed by WebAuthn: its own data and the hash of the browser's. What they are
-about is in the challenge, which the verifier makes again from the decision itself and compares byte by byte.
+WebAuthn fixes what an authenticator signs: its own data and the hash of the browser's client data. The
+decision is bound through the challenge, which the verifier computes again from the decision and compares byte
+by byte.
 """
 
 from dataclasses import dataclass
@@ -27,11 +28,11 @@ _PREFIX = b"quorate/webauthn/v1"
 def challenge(
     *, digest: bytes, decision: str, node_id: str, credential_id: bytes, time: int, reason: str
 ) -> bytes:
-    """32 bytes for the authenticator: they say what is decided, for which holder, when and with what.
+    """Return the 32-byte WebAuthn challenge that binds a decision, its holder, its time and the passkey.
 
-    R9's fields and the reason, so that nobody changes what a person said.
+    The challenge covers the fields of R9 and also the reason, so that nobody can alter what a person wrote.
     """
-    said = {
+    content = {
         "digest": digest.hex(),
         "decision": decision,
         "node_id": node_id,
@@ -39,14 +40,15 @@ def challenge(
         "time": time,
         "reason": reason,
     }
-    return sha256(_PREFIX + canonical_bytes(said)).digest()
+    return sha256(_PREFIX + canonical_bytes(content)).digest()
 
 
 @dataclass(frozen=True)
 class PasskeyApproval(Record):
-    """A passkey vote for the holder `node_id`: digest (32 bytes), decision, time (Unix milliseconds), reason.
+    """A passkey vote of the holder `node_id` on the intent with this `digest`.
 
-    authenticator_data, client_data, signature: as WebAuthn returned them.
+    `time` is in Unix milliseconds. `authenticator_data`, `client_data` and `signature` are stored as WebAuthn
+    returned them.
     """
 
     NAME, VERSION = "passkey", 1
@@ -72,9 +74,9 @@ class PasskeyApproval(Record):
         )
 
     def verify(self, credential: Credential) -> int:
-        """Check that the credential signed exactly this decision; the authenticator's counter.
+        """Verify that `credential` signed exactly this decision, and return the signature counter.
 
-        Raises PasskeyError: unknown_credential, and those of wire.assertion.
+        Raises `PasskeyError` with the code unknown_credential, or with a code of `verify_assertion`.
         """
         if self.credential_id != credential.id:
             raise PasskeyError("unknown_credential", "it names another credential")
@@ -88,5 +90,5 @@ class PasskeyApproval(Record):
 
 
 def is_passkey(value: Json) -> bool:
-    """Whether an entry of a list of decisions was signed by a passkey; the others are node approvals."""
+    """Return whether an entry in a JSON list of decisions is a passkey vote rather than a node approval."""
     return isinstance(value, dict) and "credential_id" in value

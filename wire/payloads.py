@@ -1,7 +1,7 @@
-"""What a Sign request signs, read: each payload or message from one parse, by each node and the site (R34).
+"""Decoding of the payloads and messages of a Sign request, by every node and by the coordinator (R34).
 
-A payload is given in the form of its chain, and all that is signed for it is worked out here, so that nobody
-has to believe in a digest.
+A payload arrives in the format of its chain. One parse yields both its effects and the items to sign, so that
+nobody has to trust a digest from another party.
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -40,8 +40,12 @@ _KECCAK = "keccak256"
 
 
 class Reading(Protocol):
-    """Of one payload or message. items: what is signed for it; effects: all that this does, at least one;
-    data: as it was given; text: what people can read of that, None for nothing."""
+    """A decoded payload or message.
+
+    `data` is the original input, and `text` is its human-readable content, or None if it has none. `items`
+    are the items that are signed for it, and `effects` is everything that the signatures would do, at least
+    one effect.
+    """
 
     @property
     def data(self) -> bytes: ...
@@ -60,12 +64,15 @@ class Reading(Protocol):
         """Return the effects with the amounts that release 0.2.0 found (see wire.effects)."""
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
-        """What a caller wants the signatures of the items for; nothing where nobody here knows."""
+        """Return the signed transaction or wallet signature, as result fields of the API.
+
+        `signatures` has one entry for each item. The result is empty for an unknown format.
+        """
 
 
 @dataclass(frozen=True)
 class Message:
-    """What shows itself what it does."""
+    """A message that is signed as it is, so that its effects can be decoded from the signed bytes."""
 
     scheme: str
     hash: str
@@ -97,7 +104,7 @@ class Message:
 
 @dataclass(frozen=True)
 class TypedMessage:
-    """Typed data of Ethereum (EIP-712)."""
+    """EIP-712 typed data, together with the path and root of the key that signs it."""
 
     data: bytes
     read: TypedData
@@ -133,8 +140,11 @@ _Read = Callable[[Payload, Batch, ExtendedPublicKey], Reading]
 
 @dataclass(frozen=True)
 class _Kind:
-    """schemes: that its chain takes; hash: that it applies, "" for the one that the caller names; read:
-    raises Unreadable."""
+    """The rules for one kind of payload.
+
+    `schemes` are the signature schemes that its chain accepts. `hash` is the chain's hash function, or "" if
+    the requester chooses it. `_Kind.read` raises `Unreadable` for invalid data.
+    """
 
     schemes: Collection[str]
     hash: str
@@ -170,43 +180,47 @@ _KINDS: Mapping[str, _Kind] = {
 }
 
 
-# Whoever reads an intent checks it, and then asks what it does.
+# The result is cached, because an intent's payloads are decoded first to validate it and then to show its
+# effects.
 @lru_cache(maxsize=4)
 def readings(batch: Batch, root: ExtendedPublicKey) -> tuple[Reading, ...]:
-    """One for each payload. root: of the batch's curve. Raises WireError for data that is not of its kind."""
-    found = []
+    """Decode each payload of the batch. `root` is the root key on the batch's curve.
+
+    Raises `WireError` if a payload is not valid for its kind or for the batch's scheme.
+    """
+    decoded = []
     for position, payload in enumerate(batch.payloads):
         kind, field = _KINDS[payload.kind], f"payloads[{position}]"
         if batch.scheme not in kind.schemes:
             raise WireError(f"{field}.as", f"needs the scheme {' or '.join(kind.schemes)}")
         try:
-            found.append(kind.read(payload, batch, root))
+            decoded.append(kind.read(payload, batch, root))
         except Unreadable as error:
             raise WireError(f"{field}.data", str(error)) from None
-    return tuple(found)
+    return tuple(decoded)
 
 
 def read(batch: Batch, root: ExtendedPublicKey) -> tuple[Reading, ...]:
-    """Payload by payload, or where there are none item by item. Raises as `readings`."""
+    """Decode the batch's payloads, or its items if it has no payloads. Raises as `readings` does."""
     if batch.payloads:
         return readings(batch, root)
     return tuple(Message(batch.scheme, batch.hash, item) for item in batch.items)
 
 
 def completed(batch: Batch, root: ExtendedPublicKey) -> Batch:
-    """Return the batch of a new request, as `derived` does. Raises WireError, also as `check_networks`."""
+    """Derive the items of a new request with `derived`, and apply `check_networks`. Raises `WireError`."""
     batch = derived(batch, root)
     check_networks(readings(batch, root))
     return batch
 
 
-def check_networks(signed: Sequence[Reading]) -> None:
+def check_networks(payloads: Sequence[Reading]) -> None:
     """Raise WireError for a PSBT that mixes test and main paths.
 
     The check is not part of parsing, because intents that release 0.2.0 stored must still open.
     """
-    for position, each in enumerate(signed):
-        if isinstance(each, Spend) and each.mixes_networks:
+    for position, payload in enumerate(payloads):
+        if isinstance(payload, Spend) and payload.mixes_networks:
             raise WireError(
                 f"payloads[{position}].data",
                 "the PSBT mixes the vault's test paths (m/84/1/... and the like) with its main paths: spend"
@@ -215,12 +229,14 @@ def check_networks(signed: Sequence[Reading]) -> None:
 
 
 def derived(batch: Batch, root: ExtendedPublicKey) -> Batch:
-    """What an intent has for these payloads: hash and items as they give them, and the payloads only if the
-    items do not show it all. Raises WireError."""
+    """Return the batch as an intent stores it, with the hash and items that follow from its payloads.
+
+    The payloads are retained only if the items alone do not show all effects. Raises `WireError`.
+    """
     hashes = {batch.hash, *(_KINDS[each.kind].hash for each in batch.payloads)} - {""}
     if len(hashes) != 1:
         raise WireError("hash", "is missing" if not hashes else "must be that of all payloads")
     batch = replace(batch, hash=hashes.pop())
     items = tuple(item for each in readings(batch, root) for item in each.items)
-    hidden = any(each.kind in HIDDEN for each in batch.payloads)
-    return replace(batch, items=items, payloads=batch.payloads if hidden else ())
+    needs_payloads = any(each.kind in HIDDEN for each in batch.payloads)
+    return replace(batch, items=items, payloads=batch.payloads if needs_payloads else ())

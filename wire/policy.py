@@ -1,4 +1,4 @@
-"""The policy document of a vault, hashed into every intent (R12)."""
+"""The policy document of a vault, whose hash is part of every intent (R12)."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
@@ -14,9 +14,10 @@ from wire.intent import EXPORT, MAX_LIFETIME_MS, POLICY_CHANGE, TYPES
 from wire.manifest import MAX_PARTICIPANTS
 from wire.record import Form, Id, OptionalHash, Record, integer, one, several
 
-# Who may make a request: members by their role, and API keys that belong to no member.
+# The possible creators of a request: members by their role, and service accounts ("robot"), whose API keys
+# belong to no member.
 CREATORS = ("admin", "operator", "approver", "robot")
-# One approval alone never decides anything.
+# A single approval never decides anything.
 LEAST_APPROVALS = 2
 MAX_GRACE_MS = 90 * 24 * 3600 * 1000
 MAX_SPENDING = 16
@@ -28,7 +29,8 @@ def _creators(fields: Fields, name: str) -> dict[str, tuple[str, ...]]:
     allowed = Fields(entries, path)
     if unknown := set(entries) - set(TYPES):
         raise WireError(f"{path}.{min(unknown)}", "is no request type")
-    # In the order of TYPES, so that equal policies compare equal whatever order they were read in.
+    # The result follows the order of `TYPES`, so that equal policies compare equal whatever their input order
+    # was.
     return {type: allowed.texts(type, choices=CREATORS) for type in TYPES if type in entries}
 
 
@@ -38,7 +40,10 @@ _APPROVALS = integer(low=LEAST_APPROVALS, high=MAX_PARTICIPANTS)
 
 @dataclass(frozen=True)
 class Spending(Record):
-    """approvals: of source holders for a Sign request that pays more than `above`, in any one symbol."""
+    """A spending tier.
+
+    A Sign request that pays more than `above` in any one symbol needs `approvals` source holders.
+    """
 
     above: Annotated[Amounts, amounts(one_form=True)]
     approvals: Annotated[int, _APPROVALS]
@@ -46,19 +51,23 @@ class Spending(Record):
 
 @dataclass(frozen=True)
 class VaultPolicy(Record):
-    """A version of a vault's rules; each later one is approved under the one before it.
+    """One version of a vault's rules. Each new version is approved under the previous version.
 
-    creators: request type -> who may ask for it, a type that is missing is not allowed; request_lifetime:
-    milliseconds from creation to expiry; required_approvals: of source holders, at least LEAST_APPROVALS (the
-    protocol's own threshold counts where it is higher); export_approvals: as many for an Export, which a
-    policy allows only together with this number, and for a change of the policy; erase_grace: milliseconds
-    that a retired share is kept after its successor's certificate (R26); shared_nodes: whether one node may
-    hold shares in several groups of the vault; book: whom it pays; spending: more approvals for more money
-    (R35); predecessor: hash of the policy it replaces, empty for the first.
+    * `creators` maps each request type to those who may request it. A missing type is not allowed.
+    * `request_lifetime` is the time from a request's creation to its expiry, in milliseconds.
+    * `required_approvals` is the number of source holders who must approve, at least `LEAST_APPROVALS`. The
+      protocol's threshold applies if it is higher.
+    * `export_approvals` is that number for an Export and for a PolicyChange. A policy that allows Export must
+      set it.
+    * `erase_grace` is how long a retired share is retained after its successor's certificate, in milliseconds
+      (R26).
+    * `shared_nodes` tells whether one node may hold shares in several groups of the vault.
+    * `book` is the address book, and `spending` requires more approvals for larger payments (R35).
+    * `predecessor` is the hash of the policy that this one replaces, and is empty for the first policy.
     """
 
     NAME, VERSION = "policy", 1
-    # Every request carries it.
+    # The limit is low because every request carries the policy.
     MAX_BYTES = 1 << 16
 
     vault_id: Id
@@ -74,27 +83,32 @@ class VaultPolicy(Record):
 
     @property
     def request_types(self) -> tuple[str, ...]:
-        """What may be asked for at all."""
+        """Return the request types that the policy allows."""
         return tuple(self.creators)
 
     def approvals(self, type: str, holders: int) -> int:
-        """How many source holders must approve a request of this type; holders: how many there are."""
+        """Return how many of the `holders` source holders must approve a request of this type."""
         if type == EXPORT:
             return max(self.required_approvals, self.export_approvals)
         if type == POLICY_CHANGE:
-            # Fewer could lower it first, and export or pay then. More than there are would be for ever.
-            most = max(self.export_approvals, *(each.approvals for each in self.spending), 0)
-            return max(self.required_approvals, min(most, holders))
+            # A policy change needs the highest number in the policy. Otherwise fewer holders could lower that
+            # number, and then export or pay. The number is capped at the group's size, or the policy could
+            # never change.
+            highest = max(self.export_approvals, *(tier.approvals for tier in self.spending), 0)
+            return max(self.required_approvals, min(highest, holders))
         return self.required_approvals
 
     def approvals_to_pay(self, effects: Iterable[Effect]) -> int:
-        """How many source holders must approve what a Sign request does, 0 for as many as any request (R35).
-        What nobody can read may pay everything."""
+        """Return how many source holders the spending tiers require for these effects (R35).
+
+        Return 0 if no tier applies. Effects whose total is unknown could pay anything, so they exceed every
+        tier.
+        """
         if not self.spending:
             return 0
         paid = total(effects, self.book)
         return max(
-            (each.approvals for each in self.spending if paid is None or not within(paid, each.above)),
+            (tier.approvals for tier in self.spending if paid is None or not within(paid, tier.above)),
             default=0,
         )
 
@@ -110,16 +124,16 @@ class VaultPolicy(Record):
             raise WireError(
                 fields.path("export_approvals"), "must be there if somebody may ask for an Export"
             )
-        for position, each in enumerate(self.spending):
+        for position, tier in enumerate(self.spending):
             path = f"{fields.path('spending')}[{position}].above"
-            if unknown := sorted(set(each.above) - self.book.symbols):
+            if unknown := sorted(set(tier.above) - self.book.symbols):
                 raise WireError(f"{path}.{unknown[0]}", "is no coin, and no token in the book")
-            if not self.book.coins(each.above):
+            if not self.book.coins(tier.above):
                 raise WireError(
                     path, "names no coin in which fees are paid, as ETH: every payment would be above it"
                 )
 
 
 def policy_hash(encoded: bytes) -> bytes:
-    """Of a canonical policy, 32 bytes."""
+    """Return the 32-byte hash of a canonically encoded policy."""
     return tagged_hash(_TAG, encoded)

@@ -18,7 +18,9 @@ _TAG = "quorate/policy-statement/v1"
 
 @dataclass(frozen=True)
 class KnownGroup(Record):
-    """The latest share set that a node knows of a Main or Signing group. retired: it is out of use."""
+    """The latest share set of a Main or Signing group that a node knows. `retired` means that it is out of
+    use.
+    """
 
     group_id: Id
     epoch: Positive
@@ -28,9 +30,13 @@ class KnownGroup(Record):
 
 @dataclass(frozen=True)
 class PolicyStatement(Signed):
-    """policy_hash, main_group_id, main_since: as in the node's trust anchor; groups: every group that could
-    sign, so that the coordinator cannot hide a group from the node that counts the statements; open_ceremony:
-    the node has taken part in making a share set, and does not know yet whether that set exists."""
+    """A node's signed statement of the governance state that it enforces for a vault.
+
+    `policy_hash`, `main_group_id` and `main_since` are as in the node's trust anchor. `groups` lists every
+    group that could sign, so that the coordinator cannot hide a group from the node that counts the
+    statements. `open_ceremony` means that the node took part in creating a share set and does not yet know
+    whether that set exists.
+    """
 
     NAME, VERSION = "policy_statement", 1
 
@@ -45,7 +51,7 @@ class PolicyStatement(Signed):
 
     @property
     def governance(self) -> tuple[bytes, str, int]:
-        """Return what two nodes have in common when they have applied the same governance changes."""
+        """Return the values that are equal on two nodes that have applied the same governance changes."""
         return self.policy_hash, self.main_group_id, self.main_since
 
     def signed_bytes(self) -> bytes:

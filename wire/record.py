@@ -1,10 +1,12 @@
-"""JSON objects whose fields are declared once: the same words read them and write them.
+"""Declarative JSON records: one dataclass declaration drives parsing, validation and serialization.
 
-@dataclass(frozen=True)
-class RetiredSets(Record):
-    group_id: Id
-    epoch: Positive
-    certificate_hash: Hash
+For example:
+
+    @dataclass(frozen=True)
+    class RetiredSets(Record):
+        group_id: Id
+        epoch: Positive
+        certificate_hash: Hash
 """
 
 from collections.abc import Callable
@@ -17,15 +19,17 @@ from typing import Annotated, Any, ClassVar, Self, get_args, get_origin, get_typ
 from wire.canonical import Json, canonical_bytes, parse_canonical
 from wire.fields import Fields, WireError
 
-# Whoever sends other texts all the time must not fill the memory with them.
+# Larger documents are not cached, so that a sender of ever new documents cannot fill the memory.
 _MAX_KEPT_BYTES = 1 << 14
 
 
 @dataclass(frozen=True)
 class Form:
-    """How a value stands in JSON. read: takes the named field; write: gives its JSON, None where it is that.
+    """The parser and serializer of one field of a record.
 
-    name: of the field, where that cannot be the member's; sparse: an empty member is left out.
+    `read` takes the named field from a reader. `write` converts the value to JSON, and is None if the value
+    is JSON already. `name` is the JSON key, if that differs from the attribute's name. With `sparse`, an
+    empty value is omitted from the JSON.
     """
 
     read: Callable[[Fields, str], Any]
@@ -55,50 +59,54 @@ def texts(**rules: Any) -> Form:
 
 
 def hexadecimal(size: int) -> Form:
+    """Return the codec for exactly `size` bytes in hex."""
     return Form(partial(Fields.hex, size=size), bytes.hex)
 
 
 def data(**rules: Any) -> Form:
-    """Hex of any length within the limits."""
+    """Return the codec for bytes of variable length in hex, within the limits `low` and `high`."""
     return Form(partial(Fields.data, **rules), bytes.hex)
 
 
-def several(of: "type[Record]", limit: int) -> Form:
+def several(record_type: "type[Record]", limit: int) -> Form:
+    """Return the codec for a list of at most `limit` records of the type `record_type`."""
     return Form(
-        lambda fields, name: tuple(map(of.from_fields, fields.objects(name, max_length=limit))),
+        lambda fields, name: tuple(map(record_type.from_fields, fields.objects(name, max_length=limit))),
         lambda values: [each.to_json() for each in values],
     )
 
 
-def one(of: "type[Record]", *, name: str = "", sparse: bool = False) -> Form:
-    """An object; else null, or with `sparse` no field."""
+def one(record_type: "type[Record]", *, name: str = "", sparse: bool = False) -> Form:
+    """Return the codec for an optional nested record. None is written as null, or omitted with `sparse`."""
 
     def read(fields: Fields, name: str) -> Any:
         value = fields.take(name)
-        # Not by truth value: {} or "" would be second texts of the same object (R8).
-        return None if value is None else of.from_json(value, fields.path(name))
+        # Only null means None. Accepting {} or "" would allow a second encoding of the same object (R8).
+        return None if value is None else record_type.from_json(value, fields.path(name))
 
     return Form(read, lambda value: None if value is None else value.to_json(), name, sparse)
 
 
 Id = Annotated[str, identifier()]
 Hash = Annotated[bytes, hexadecimal(32)]
-# The same, kept as it is written.
+# A 32-byte hash that stays a hex string.
 HexHash = Annotated[str, Form(lambda fields, name: fields.hex(name, 32).hex())]
-# Empty for "none".
+# A 32-byte hash, or empty for none.
 OptionalHash = Annotated[bytes, Form(partial(Fields.optional_hex, size=32), bytes.hex)]
 Signature = Annotated[bytes, hexadecimal(64)]
 Positive = Annotated[int, integer(low=1)]
-# Unix milliseconds.
+# A time in Unix milliseconds.
 Time = Annotated[int, integer()]
 
 
 class Record:
-    """A frozen dataclass whose annotations say its JSON.
+    """The base class of frozen dataclasses whose annotations define their JSON format.
 
-    NAME: where the path of an error begins; VERSION: its member "v", 0 for a part of another object;
-    MAX_BYTES: of its canonical text; DEFAULTS: whether a member that has one may be left out, as people do;
-    LOOSE: whether others are passed over, where nothing is signed.
+    * `NAME` is the start of the field paths in error messages.
+    * `VERSION` is the value of the field "v", or 0 for a part of another object, which has no such field.
+    * `MAX_BYTES` is the maximum size of the canonical encoding.
+    * `Record.DEFAULTS` allows omitting fields that have a default, for input that people write.
+    * `Record.LOOSE` ignores unknown fields, for objects that are not signed.
     """
 
     NAME: ClassVar[str] = ""
@@ -108,46 +116,53 @@ class Record:
     LOOSE: ClassVar[bool] = False
 
     def to_json(self) -> dict[str, Json]:
-        said: dict[str, Json] = {"v": self.VERSION} if self.VERSION else {}
-        for member, name, form in self._forms():
-            value = getattr(self, member)
-            if value or not form.sparse:
-                said[name] = form.write(value) if form.write else value
-        return said
+        result: dict[str, Json] = {"v": self.VERSION} if self.VERSION else {}
+        for attribute, name, codec in self._forms():
+            value = getattr(self, attribute)
+            if value or not codec.sparse:
+                result[name] = codec.write(value) if codec.write else value
+        return result
 
     def encode(self) -> bytes:
+        """Return the record as canonical JSON."""
         return canonical_bytes(self.to_json())
 
     @classmethod
     def from_fields(cls, fields: Fields) -> Self:
-        """Unknown fields and versions are refused (R8). Raises WireError that names the field."""
+        """Build and validate a record from a field reader. Unknown fields and versions are rejected (R8).
+
+        Raises `WireError`, which names the invalid field.
+        """
         if cls.VERSION:
             fields.version(cls.VERSION)
-        read = {}
-        for member, name, form, optional in cls._readers():
+        values = {}
+        for attribute, name, codec, optional in cls._readers():
             if optional and not fields.has(name):
                 continue
-            read[member] = value = form.read(fields, name)
-            if form.sparse and not value:
-                # It would be a second text of the same object (R8).
+            values[attribute] = value = codec.read(fields, name)
+            if codec.sparse and not value:
+                # An empty value would be a second encoding of the object without this field (R8).
                 raise WireError(fields.path(name), "must not be empty")
         if not cls.LOOSE:
             fields.end()
-        found = cls(**read)
-        found.check(fields)
-        return found
+        record = cls(**values)
+        record.check(fields)
+        return record
 
     @classmethod
     def from_json(cls, value: Json, path: str = "") -> Self:
-        """Read a parsed object; signatures are not verified unless the class says so. Raises WireError."""
+        """Build and validate a record from parsed JSON. Raises `WireError`.
+
+        Signatures are not verified unless the subclass says so.
+        """
         return cls.from_fields(Fields(value, path or cls.NAME))
 
     @classmethod
     def parse(cls, data: bytes) -> Self:
-        """Read a canonical text. Raises CanonicalError or WireError.
+        """Parse a record from canonical JSON. Raises `CanonicalError` or `WireError`.
 
-        What was read is kept for a while, for a request shows the same texts again and again: nobody may
-        change it.
+        Results are cached, because the same documents are parsed many times during a request. Callers must
+        therefore never modify the result.
         """
         if len(data) > _MAX_KEPT_BYTES:
             return cls._read(data)
@@ -165,28 +180,32 @@ class Record:
     @classmethod
     @cache
     def _forms(cls) -> tuple[tuple[str, str, Form], ...]:
-        """Each member, its name in JSON and its form."""
+        """Return the attribute name, the JSON key and the codec of each field."""
         hints = get_type_hints(cls, include_extras=True)
-        forms = [(each.name, _form(hints[each.name])) for each in members(cls)]  # type: ignore[arg-type]
-        return tuple((member, form.name or member, form) for member, form in forms)
+        codecs = [(each.name, _form(hints[each.name])) for each in members(cls)]  # type: ignore[arg-type]
+        return tuple((attribute, codec.name or attribute, codec) for attribute, codec in codecs)
 
     @classmethod
     @cache
     def _readers(cls) -> tuple[tuple[str, str, Form, bool], ...]:
-        """The same, and whether it may be left out."""
+        """Return the entries of `Record._forms`, each with a flag for whether the field is optional."""
         return tuple(
-            (member, name, form, form.sparse or (cls.DEFAULTS and hasattr(cls, member)))
-            for member, name, form in cls._forms()
+            (attribute, name, codec, codec.sparse or (cls.DEFAULTS and hasattr(cls, attribute)))
+            for attribute, name, codec in cls._forms()
         )
 
     def check(self, fields: Fields) -> None:
-        """What one field alone does not show; fields: for their paths. Raises WireError."""
+        """Validate the rules that involve several fields. Subclasses override this and raise `WireError`.
+
+        `fields` supplies the paths for error messages.
+        """
 
 
 def _form(hint: Any) -> Form:
+    """Return the codec that a field's type annotation implies."""
     if get_origin(hint) is Annotated:
-        found: Form = get_args(hint)[1]
-        return found
+        codec: Form = get_args(hint)[1]
+        return codec
     if get_origin(hint) is UnionType:
         return one(get_args(hint)[0])
     if hint is bool:

@@ -1,6 +1,7 @@
-"""What a party and a relay say to each other about a room (docs/protocol.md).
+"""The requests and responses between a party and a relay's room (docs/protocol.md).
 
-A party is known by one-time keys whose text is its name (Vertex's `keygen_id` and `export_id`).
+A party is identified by one-time public keys, whose encoding is its id (`keygen_id` and `export_id` in
+Sodot's Vertex).
 """
 
 from base64 import b64decode, b64encode
@@ -21,18 +22,18 @@ from wire.signatures import verify_signature
 MAX_PARTY_ID = 100
 MAX_WAIT_MS = 60_000
 MAX_PURPOSE = 64 * 1024
-# What one call may hand in: an envelope for everyone, or one for each other party.
+# One request may submit a broadcast envelope, or one envelope for each other party.
 _MAX_SENT = MAX_PARTICIPANTS
 _KEY_SIZE = 32
 
 
 def party_id(signing_key: bytes, encryption_key: bytes) -> str:
-    """base58(Ed25519 key || X25519 key), 32 bytes each."""
+    """Return a party's id, which is Base58(Ed25519 key || X25519 key). Each key has 32 bytes."""
     return b58encode(signing_key + encryption_key)
 
 
 def party_keys(text: str, path: str = "party_id") -> tuple[bytes, bytes]:
-    """Ed25519 and X25519 key behind a party's id. Raises WireError."""
+    """Return the Ed25519 key and the X25519 key that a party's id encodes. Raises `WireError`."""
     try:
         keys = b58decode(text) if len(text) <= MAX_PARTY_ID else b""
     except EncodingError:
@@ -60,10 +61,11 @@ def _envelopes(limit: int) -> Form:
 
 @dataclass(frozen=True)
 class RoomCall(Record):
-    """One call of a party: join if it has not, hand in envelopes, wait for those of others.
+    """A party's request to a room: join it if necessary, submit envelopes, and wait for the others'
+    envelopes.
 
-    ticket: the party's signature over the room's id; round: whose envelopes it waits for, -1: until all
-    parties have joined.
+    `ticket` is the party's signature of the room's id. `round` is the round whose envelopes the party waits
+    for, or -1 to wait until all parties have joined.
     """
 
     NAME = "body"
@@ -76,19 +78,20 @@ class RoomCall(Record):
 
     @classmethod
     def entering(cls, room_id: str, value: Json) -> "RoomCall":
-        """Parse a call and check its ticket for this room. Raises WireError."""
-        call = cls.from_json(value)
-        signing_key, _ = party_keys(call.party, "body.party")
-        if not verify_signature(signing_key, _ticket_bytes(room_id), call.ticket):
+        """Parse a request and verify its ticket for this room. Raises `WireError`."""
+        request = cls.from_json(value)
+        signing_key, _ = party_keys(request.party, "body.party")
+        if not verify_signature(signing_key, _ticket_bytes(room_id), request.ticket):
             raise WireError("body.ticket", "is not this party's signature for this room")
-        return call
+        return request
 
 
 @dataclass(frozen=True)
 class RoomNews(Record):
-    """The relay's answer: a claim, of which a party believes what is signed.
+    """The relay's response to a party, which trusts only the signed parts.
 
-    size: of the room; parties: who has joined, sorted; envelopes: of the round asked for, and every ABORT.
+    `size` is the room's size, and `parties` are the sorted ids of the parties that have joined. `envelopes`
+    holds the envelopes of the requested round and every ABORT.
     """
 
     NAME = "answer"
@@ -103,7 +106,7 @@ class RoomNews(Record):
 
 
 def make_ticket(sign: Callable[[bytes], bytes], room_id: str) -> bytes:
-    """What lets a party into a room: it proves the keys behind its name, and says nothing else."""
+    """Return the ticket that admits a party to a room. It only proves ownership of the party's keys."""
     return sign(_ticket_bytes(room_id))
 
 

@@ -1,4 +1,4 @@
-"""What a session in a room is bound to, beside the protocol's own parameters."""
+"""The digest that binds a protocol session to its room and its purpose."""
 
 from collections.abc import Sequence
 
@@ -9,17 +9,17 @@ from mpc.session import SessionContext
 def session_digest(
     *, domain: str, role: str, protocol: str, room_id: str, roster: Sequence[str], binding: bytes
 ) -> bytes:
-    """32 bytes; stands where a request has the digest of its intent (R2, R20).
+    """Return the 32-byte digest that a session in a room uses in place of an intent's digest (R2, R20).
 
-    room_id: the relay's word, so nothing rests on its being new; roster: ids of all parties, sorted; binding:
-    what else the callers agreed on, any bytes.
+    `room_id` comes from the relay, so security does not depend on it being fresh. `roster` holds the sorted
+    ids of all parties. `binding` is any other data on which the parties have agreed.
     """
-    words = (domain, role, protocol, room_id, *roster)
-    return tagged_hash("quorate/room-session/v1", binding, *(word.encode() for word in words))
+    parts = (domain, role, protocol, room_id, *roster)
+    return tagged_hash("quorate/room-session/v1", binding, *(part.encode() for part in parts))
 
 
 def ran_in(context: SessionContext, *, room_id: str, binding: bytes) -> bool:
-    """Whether a session with this context was held in that room, for what `binding` says."""
+    """Return whether the session with this `context` was bound to this room and this `binding`."""
     digest = session_digest(
         domain=context.domain,
         role=context.role,

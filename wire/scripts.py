@@ -1,9 +1,9 @@
-"""What characters look like: words of several alphabets may be there to be taken for others (A13)."""
+"""Checks for invisible and confusable Unicode characters, which can disguise one text as another (A13)."""
 
 import unicodedata
 
-# Unicode counts them among letters, marks and symbols, and they show nothing: fillers, joiners, selectors of
-# variants (but for those of emoji), and the empty cell of Braille.
+# Unicode classifies these characters as letters, marks or symbols, but they display nothing: fillers,
+# joiners, variation selectors (except those for emoji) and the empty Braille cell.
 _BLANK = {
     *map(chr, (0x34F, 0x115F, 0x1160, 0x17B4, 0x17B5, 0x2800, 0x3164, 0xFFA0)),
     *map(chr, range(0x180B, 0x1810)),
@@ -12,22 +12,25 @@ _BLANK = {
 
 
 def is_blank(character: str) -> bool:
-    """Whether it counts among the visible ones and shows nothing."""
+    """Return whether a character counts as printable but displays nothing."""
     return character in _BLANK
 
 
 def is_visible(character: str) -> bool:
-    """Whether a reader sees it, or an ordinary space, in its place."""
+    """Return whether a character displays as a glyph or as an ordinary space."""
     return character.isprintable() and not is_blank(character)
 
 
 def script(character: str) -> str:
-    """The first word of a letter's Unicode name, such as LATIN or CYRILLIC; "" for what is no letter."""
+    """Return a letter's alphabet, such as LATIN or CYRILLIC, or "" if the character is not a letter.
+
+    The alphabet is the first word of the letter's Unicode name.
+    """
     return unicodedata.name(character, "UNNAMED").split()[0] if character.isalpha() else ""
 
 
 def scripts(word: str) -> set[str]:
-    """Those of its letters."""
+    """Return the alphabets of all letters in `word`."""
     return {script(character) for character in word} - {""}
 
 

@@ -1,6 +1,6 @@
-"""How an approved intent becomes the context of a ceremony.
+"""Derivation of a ceremony's protocol context from an approved intent.
 
-Coordinator and nodes derive the same session id (R20).
+The coordinator and the nodes derive the same session id from it (R20).
 """
 
 from collections.abc import Collection, Sequence
@@ -21,18 +21,19 @@ from wire.manifest import Manifest
 KEYGEN_PROTOCOL = "keygen/1"
 RESHARE_PROTOCOL = "reshare/1"
 IMPORT_PROTOCOL = "import/1"
-# Those that make a share set (mpc.dealing).
+# The protocols that create a share set (`mpc.dealing`).
 DEALING_PROTOCOLS = (KEYGEN_PROTOCOL, RESHARE_PROTOCOL, IMPORT_PROTOCOL)
 _PROTOCOLS = {KEY_GEN: KEYGEN_PROTOCOL, IMPORT: IMPORT_PROTOCOL, EXPORT: EXPORT_PROTOCOL, ERASE: KEY_PROOF}
 MAX_ATTEMPTS = 5  # R20
-# What each node would draw for more goes to waste too often.
+# Above these limits, too much of the nodes' early preparation would be wasted.
 _MAX_EARLY_ITEMS, _MAX_EARLY_SIGNERS = 4, 3
 
 
 def protocols_of(type: str, batch: Batch | None = None) -> tuple[str, ...]:
-    """The protocols that a request may run, the newest first; "" for none. batch: what a Sign request signs.
+    """Return the protocols that a request may run, newest first, or ("",) if it runs none.
 
-    Nodes take any of them. The site takes one that all who are asked know (tss.builders.software).
+    `batch` is the batch of a Sign request. Nodes accept any of these protocols. The coordinator chooses one
+    that all involved nodes support (`tss.builders.software`).
     """
     if type in DECREE_TYPES:
         return ("",)
@@ -42,17 +43,17 @@ def protocols_of(type: str, batch: Batch | None = None) -> tuple[str, ...]:
 
 
 def choose_dealers(intent: Intent, willing: Collection[str]) -> tuple[str, ...]:
-    """The first t eligible source holders that are willing; fewer when there are not enough (R21)."""
+    """Return the first t eligible source holders that are `willing`, or fewer if too few are (R21)."""
     if intent.source is None:
         return ()
     return tuple(node_id for node_id in intent.eligible if node_id in willing)[: intent.source.threshold]
 
 
 def early_signers(intent: Intent) -> tuple[tuple[str, ...], ...]:
-    """Who may have begun to sign with their approvals: the node ids of each session that nodes prepare.
+    """Return the sets of signers whose first round nodes may send together with their approvals.
 
-    It is not known before who approves first, so there is one for each t of the first t + 1 eligible holders.
-    For ECDSA that would cost more than it saves, unless there are no more than t.
+    It is not known in advance who approves first, so there is one set for each choice of t among the first t
+    + 1 eligible holders. For ECDSA this would cost more than it saves, unless only t holders are eligible.
     """
     source, scheme = intent.source, SCHEMES.get(intent.protocol)
     if source is None or intent.sign is None or scheme is None or not scheme.early:
@@ -67,11 +68,11 @@ def early_signers(intent: Intent) -> tuple[tuple[str, ...], ...]:
 def signing_context(
     intent: Intent, source_manifest: Manifest, attempt: int, signers: Collection[str]
 ) -> SigningContext:
-    """The context of attempt 0..5 of a Sign, an Export or an Erase; signers: node ids of the source holders
-    that take part.
+    """Return the protocol context for attempt 0 to 5 of a Sign, an Export or an Erase.
 
-    Messages are hashed here, by whoever derives the context (R18). Raises WireError for a signer that is no
-    source holder; InvalidParameters.
+    `signers` are the node ids of the source holders that take part. Every party that derives the context
+    hashes the messages itself (R18). Raises `WireError` if a signer is not a source holder, and
+    `InvalidParameters` if the context is invalid.
     """
     if intent.source is None:
         raise WireError("intent.source", "is missing")
@@ -104,7 +105,7 @@ def _items(intent: Intent) -> tuple[Item, ...]:
 
 
 def items_of(batch: Batch) -> tuple[Item, ...]:
-    """What the signing protocol gets of a batch."""
+    """Hash the messages of a batch, and return them as inputs of the signing protocol."""
     return tuple(Item(hash_message(batch.hash, item.message), item.path, item.tweaks) for item in batch.items)
 
 
@@ -115,12 +116,12 @@ def session_context(
     attempt: int,
     dealers: Sequence[str] = (),
 ) -> SessionContext:
-    """The context of attempt 1..5.
+    """Return the protocol context for attempt 1 to 5 of a request that creates a share set.
 
-    dealers: node ids of the source holders that deal, in any order; none for KeyGen, where everybody does,
-    and Import, whose dealer the intent names. Participants are the holders of the target manifest in order,
-    then the dealers that are not among them. Raises WireError for a dealer that is no source holder;
-    InvalidParameters.
+    `dealers` are the node ids of the source holders that deal, in any order. It is empty for KeyGen, in which
+    everybody deals, and for Import, whose intent names the dealer. The participants are the target holders in
+    manifest order, followed by the dealers that are not among them. Raises `WireError` if a dealer is not a
+    source holder, and `InvalidParameters` if the context is invalid.
     """
     target_ids = manifest.node_ids
     source_cards = []
@@ -162,7 +163,11 @@ def session_context(
 
 
 def dealing_source(intent: Intent, source: Certificate | None) -> Source:
-    """What the dealing of this request starts from. source: the certificate of the set that deals, if any."""
+    """Return the public key material from which the request's new shares are dealt.
+
+    For an Import these are the announced keys. Otherwise it is the statement of `source`, the certificate of
+    the dealing share set, or None if there is no such set.
+    """
     if intent.importer is not None:
         return tuple(AnnouncedKey(key.curve, key.root_key, key.chain_code) for key in intent.expected)
     return source.statement if source else None

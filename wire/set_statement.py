@@ -1,8 +1,8 @@
-"""What a holder signs about one of its share sets outside of a ceremony (R26, R28).
+"""The statements that a holder signs about one of its share sets outside a ceremony (R26, R28).
 
-`erased`: the share is gone from this node. `abandoned`: this node has not signed `activated` for the set and
-never will, so the set can never be final and another attempt from the same base is safe. Both can be shown to
-anybody.
+`erased` means that the share is gone from this node. `abandoned` means that this node has not signed
+`activated` for the set and never will. The set can then never become final, so another attempt from the same
+base is safe. Both statements can be shown to anybody.
 """
 
 from dataclasses import dataclass
@@ -19,8 +19,10 @@ _TAG = "quorate/set-statement/v1"
 
 @dataclass(frozen=True)
 class SetStatement(Signed):
-    """state: ERASED or ABANDONED; session_id: of the ceremony that made the set, 32 bytes; time: Unix
-    milliseconds; signature: the node's identity key's, 64 bytes."""
+    """A statement that a share set is `ERASED` or `ABANDONED`, signed with the node's identity key.
+
+    `session_id` identifies the ceremony that created the set, and `time` is in Unix milliseconds.
+    """
 
     NAME, VERSION = "statement", 1
 

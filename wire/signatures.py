@@ -1,4 +1,4 @@
-"""Ed25519 as every signed object uses it."""
+"""Ed25519 verification, and the base class of records that carry an Ed25519 signature."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -11,9 +11,9 @@ from wire.record import Record
 
 
 def verify_signature(verify_key: bytes, message: bytes, signature: bytes) -> bool:
-    """Whether `signature` (64 bytes) is Ed25519 of `message` under `verify_key` (32 bytes).
+    """Return whether `signature` (64 bytes) is a valid Ed25519 signature of `message`.
 
-    Strict, never raises.
+    `verify_key` has 32 bytes. The verification is strict and never raises.
     """
     if len(signature) != 64 or len(verify_key) != 32:
         return False
@@ -25,18 +25,18 @@ def verify_signature(verify_key: bytes, message: bytes, signature: bytes) -> boo
 
 
 class Signed(Record):
-    """An object whose maker has signed it; empty while nobody has."""
+    """A record with its author's signature, which is empty until the record is signed."""
 
     signature: bytes
 
     def signed_bytes(self) -> bytes:
-        """What the signature is over."""
+        """Return the bytes that the signature covers."""
         raise NotImplementedError
 
     def signed_by(self, sign: Callable[[bytes], bytes]) -> Self:
-        """The same, signed. sign: Ed25519 (message -> 64 bytes) of the maker's key."""
+        """Return a signed copy. `sign` returns the author's 64-byte Ed25519 signature of a message."""
         return replace(self, signature=sign(self.signed_bytes()))  # type: ignore[type-var] # all are dataclasses
 
     def verify(self, verify_key: bytes) -> bool:
-        """Whether the owner of the key signed exactly this."""
+        """Return whether the owner of `verify_key` signed exactly this record."""
         return verify_signature(verify_key, self.signed_bytes(), self.signature)

@@ -1,4 +1,4 @@
-"""An API client's signed request, which the coordinator forwards beside the intent (R35).
+"""An API client's signed request, which the coordinator forwards together with the intent (R35).
 
 A node verifies the client's signature, and builds from the signed body what the intent must contain. The
 organisation is not in the body: the signed path names the vault, and the vault's trust anchor names its
@@ -32,7 +32,7 @@ from wire.slots import payments
 MAX_EXTERNAL_ID = 255
 # The coordinator accepts a client's clock that is two minutes off; the rest is for a slow coordinator.
 MAX_CREATION_DELAY_MS = 10 * 60 * 1000
-# One request that creates a payment, and the requests that replaced it since.
+# The limit counts the request that created a payment and all requests that have replaced it since.
 MAX_CALLS = 32
 _MESSAGE = re.compile(rb"POST\|([^|]*)\|([0-9]{1,16})\|[^|]*\|(.*)", re.DOTALL)
 _CREATE = re.compile(rb"/v2/vaults/([0-9A-Fa-f-]{36})/requests")
@@ -48,7 +48,7 @@ def _message(fields: Fields, name: str) -> bytes:
 
 @dataclass(frozen=True)
 class SignedCall(Record):
-    """One HTTP request. message: the signed bytes, METHOD|PATH|TIMESTAMP|QUERY|BODY."""
+    """One signed HTTP request. `message` holds the signed bytes: METHOD|PATH|TIMESTAMP|QUERY|BODY."""
 
     message: Annotated[bytes, Form(_message, lambda message: b64encode(message).decode())]
     signature: Annotated[bytes, data(high=MAX_SIGNATURE)]
@@ -56,7 +56,7 @@ class SignedCall(Record):
 
 @dataclass(frozen=True)
 class SignedRequest(Record):
-    """The call that asked for a signature, then each call that sped it up or cancelled it, in their order."""
+    """The HTTP request for a signature, followed by each request that sped it up or cancelled it."""
 
     NAME, VERSION, MAX_BYTES = "signed_request", 1, 1 << 19
 
@@ -69,11 +69,11 @@ class SignedRequest(Record):
 
 @dataclass(frozen=True)
 class VerifiedRequest:
-    """What a signed request proves about an intent.
+    """The facts that a signed request proves about an intent.
 
-    requester: the API public key, hex; payments_hash: of the vault, the payments and their nonces, without
-    the fees; message_hash: of the last call; first_signed_at, signed_at: the timestamps of the first and the
-    last call, Unix milliseconds.
+    `requester` is the API public key in hex. `payments_hash` covers the vault, the payments and their nonces,
+    but not the fees. `message_hash` identifies the last HTTP request. `first_signed_at` and `signed_at` are
+    the timestamps of the first and the last HTTP request, in Unix milliseconds.
     """
 
     requester: str
@@ -92,7 +92,7 @@ class _Call:
 
 
 def read_external_id(fields: Fields) -> str:
-    """Take `external_id` from a body. Raises what `fields` raises."""
+    """Take and validate `external_id` from a request body. Raises the error type of `fields`."""
     value = fields.text("external_id", max_length=MAX_EXTERNAL_ID)
     if not (value.isascii() and value.isprintable()):
         raise fields.error(fields.path("external_id"), "must be printable ASCII characters")
@@ -102,7 +102,7 @@ def read_external_id(fields: Fields) -> str:
 def verify(text: str, intent: Intent) -> VerifiedRequest:
     """Verify that the intent's requester signed a request for exactly this intent.
 
-    text: a canonical SignedRequest. Raises WireError, which names the field at fault.
+    `text` is a canonically encoded `SignedRequest`. Raises `WireError`, which names the field at fault.
     """
     try:
         return _verify(SignedRequest.parse(text.encode()), intent)
@@ -111,32 +111,34 @@ def verify(text: str, intent: Intent) -> VerifiedRequest:
 
 
 def _verify(signed: SignedRequest, intent: Intent) -> VerifiedRequest:
-    calls = [_verified_call(each, intent.requester.api_key) for each in signed.calls]
-    first, last = calls[0], calls[-1]
-    external_id, *others = (read_external_id(each.body) for each in calls)
+    requests = [_verified_call(each, intent.requester.api_key) for each in signed.calls]
+    first, last = requests[0], requests[-1]
+    external_id, *others = (read_external_id(each.body) for each in requests)
     _same("external_id", {external_id}, {external_id, *others})
     if abs(intent.not_before - last.signed_at) > MAX_CREATION_DELAY_MS:
         raise WireError("timestamp", "the signed request had expired, or was not yet valid, at not_before")
 
     path = _CREATE.fullmatch(first.path)
-    if path is None or not all(_REPLACE.fullmatch(each.path) for each in calls[1:]):
+    if path is None or not all(_REPLACE.fullmatch(each.path) for each in requests[1:]):
         raise WireError("path", "is not the path that creates or replaces a request")
     # A client signs each retry of a fee bump anew, and the path shows that they are all the same bump.
-    if len({each.path for each in calls}) < len(calls):
+    if len({each.path for each in requests}) < len(requests):
         raise WireError("path", "replaces the same request twice")
     _same("vault_id", path[1].decode().lower(), intent.vault_id)
     _same("type", (first.body.text("type"), SIGN), (intent.type, intent.type))
-    original = asked = _with_batch(intent, read_batch(first.body.take("sign")))
-    for call in calls[1:]:
-        rise = call.body.integer("rise") if call.body.has("rise") else None
-        asked = _with_batch(intent, replacing_batch(asked, rise, call_off=_flag(call.body, "call_off")))
-    _same("sign", asked.sign, intent.sign)
+    original = requested = _with_batch(intent, read_batch(first.body.take("sign")))
+    for request in requests[1:]:
+        rise = request.body.integer("rise") if request.body.has("rise") else None
+        requested = _with_batch(
+            intent, replacing_batch(requested, rise, call_off=_flag(request.body, "call_off"))
+        )
+    _same("sign", requested.sign, intent.sign)
     _same(
         "description",
         last.body.take("description") if last.body.has("description") else "",
         intent.description,
     )
-    # Where the body names no group or no holders, the coordinator chooses them.
+    # If the body names no group or no holders, the coordinator chooses them.
     if first.body.has("target_group_id") and (group := first.body.text("target_group_id", empty=True)):
         _same("target_group_id", group.lower(), intent.target.group_id)
     if last is first and first.body.has("source_node_ids"):
@@ -152,12 +154,12 @@ def _verify(signed: SignedRequest, intent: Intent) -> VerifiedRequest:
     )
 
 
-def _verified_call(call: SignedCall, api_key: str) -> _Call:
+def _verified_call(request: SignedCall, api_key: str) -> _Call:
     if not re.fullmatch("[0-9a-f]{64}|[0-9a-f]{66}", api_key):
         raise WireError("requester", "the intent names no API key")
-    if not is_signed_by(bytes.fromhex(api_key), call.signature, call.message):
+    if not is_signed_by(bytes.fromhex(api_key), request.signature, request.message):
         raise WireError("signature", f"is not a signature by API key {api_key}")
-    parts = _MESSAGE.fullmatch(call.message)
+    parts = _MESSAGE.fullmatch(request.message)
     if parts is None:
         raise WireError("message", "is not a POST request")
     return _Call(parts[1], int(parts[2]), GivenFields(parse_json(parts[3], compose=True), ""))
@@ -171,8 +173,8 @@ def _flag(body: GivenFields, name: str) -> bool:
     return body.has(name) and body.boolean(name)
 
 
-def _same(field: str, asked: object, found: object) -> None:
-    if asked != found:
+def _same(field: str, requested: object, actual: object) -> None:
+    if requested != actual:
         raise WireError(field, "differs from what the requester signed")
 
 
@@ -182,19 +184,27 @@ def _payments_hash(intent: Intent) -> str:
     return sha256(b"quorate/payments/v1" + canonical_bytes([intent.vault_id, parts])).hexdigest()
 
 
-def _without_fee(intent: Intent, reading: Reading) -> Iterator[Json]:
-    if isinstance(reading, Spend):
+def _without_fee(intent: Intent, payload: Reading) -> Iterator[Json]:
+    """Yield the JSON values that identify a decoded payload regardless of its fee."""
+    if isinstance(payload, Spend):
         # A higher fee comes out of the change.
-        spend = reading.psbt.transaction
-        outputs = (each for each, change in zip(spend.outputs, reading.change, strict=True) if change is None)
+        spend = payload.psbt.transaction
+        outputs = (each for each, change in zip(spend.outputs, payload.change, strict=True) if change is None)
         yield sorted(f"{coin.txid.hex()}:{coin.index}" for coin in spend.inputs)
         yield sorted(f"{each.script.hex()}:{each.amount}" for each in outputs)
-    elif found := next(payments(intent, reading.items), None):
+    elif payment := next(payments(intent, payload.items), None):
         # The type and the access list change what a transaction costs, not what it does.
-        paid = found.transaction
-        yield [found.account.hex(), str(paid.chain_id), str(paid.nonce), paid.to.hex(), str(paid.value)]
-        yield [paid.data.hex(), [each.hex() for each in paid.blobs]]
-        yield [[part.hex() for part in each] for each in paid.authorizations]
+        transaction = payment.transaction
+        yield [
+            payment.account.hex(),
+            str(transaction.chain_id),
+            str(transaction.nonce),
+            transaction.to.hex(),
+            str(transaction.value),
+        ]
+        yield [transaction.data.hex(), [each.hex() for each in transaction.blobs]]
+        yield [[part.hex() for part in each] for each in transaction.authorizations]
     elif batch := intent.sign:
-        # Nothing makes two such messages exclude each other on a chain, so only the same bytes are the same.
-        yield [batch.scheme, batch.hash, [each.to_json() for each in reading.items]]
+        # No chain makes two such messages exclude each other, so only identical bytes count as the same
+        # payment.
+        yield [batch.scheme, batch.hash, [each.to_json() for each in payload.items]]

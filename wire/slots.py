@@ -1,4 +1,8 @@
-"""Where a chain takes one transaction alone, so that a later one with higher fees replaces it."""
+"""Conflict keys: the EVM nonces and Bitcoin coins that a request's transactions use.
+
+A chain accepts only one transaction for each key, so a later transaction with higher fees replaces an earlier
+one.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
@@ -14,7 +18,7 @@ from wire.payloads import Reading
 
 
 class Payment(NamedTuple):
-    """A transaction of Ethereum, and the account that sends it."""
+    """An EVM transaction in a batch, together with its batch item and the account that sends it."""
 
     item: BatchItem
     transaction: Transaction
@@ -22,35 +26,41 @@ class Payment(NamedTuple):
 
 
 def payments(intent: Intent, items: Sequence[BatchItem] | None = None) -> Iterator[Payment]:
-    """All among what a request signs, or among these items of it."""
+    """Yield the EVM transactions among the intent's items, or among `items` if they are given."""
     batch = intent.sign
     if batch is None:
         return
     key = next(each for each in intent.expected if each.curve == batch.curve)
     for item in batch.items if items is None else items:
-        read = transaction(batch.scheme, batch.hash, item.message)
-        if isinstance(read, Transaction):
-            yield Payment(item, read, evm_account(key.child(item.path, batch.rule)))
+        parsed = transaction(batch.scheme, batch.hash, item.message)
+        if isinstance(parsed, Transaction):
+            yield Payment(item, parsed, evm_account(key.child(item.path, batch.rule)))
 
 
 def slots(intent: Intent) -> Mapping[str, bytes]:
-    """Nonces of an account, and coins, with the transaction that the request signs for each."""
+    """Return the intent's conflict keys, each with the unsigned transaction that uses it."""
     return dict(chain.from_iterable(slots_of(intent, each).items() for each in intent.readings))
 
 
-def slots_of(intent: Intent, reading: Reading) -> Mapping[str, bytes]:
-    """Those of one thing that the request signs."""
-    if isinstance(reading, Spend):
-        spend = reading.psbt.transaction
+def slots_of(intent: Intent, payload: Reading) -> Mapping[str, bytes]:
+    """Return the conflict keys of one decoded payload, each with the unsigned transaction that uses it."""
+    if isinstance(payload, Spend):
+        spend = payload.psbt.transaction
         return {f"Bitcoin {coin.txid[::-1].hex()}:{coin.index}": spend.encode() for coin in spend.inputs}
     return {
         f"Ethereum {payment.chain_id} {evm_address(account)} {payment.nonce}": item.message
-        for item, payment, account in payments(intent, reading.items)
+        for item, payment, account in payments(intent, payload.items)
     }
 
 
 def is_replaced(earlier: Intent, later: Intent) -> bool:
-    """Whether a chain takes but one of the two. Two requests may also sign one transaction, as for coins of
-    two kinds."""
-    taken = slots(earlier)
-    return any(taken.get(slot, transaction) != transaction for slot, transaction in slots(later).items())
+    """Return whether two intents sign different transactions for one conflict key.
+
+    Two requests that sign the same transaction do not conflict. That happens when a PSBT has inputs of two
+    signature schemes.
+    """
+    earlier_keys = slots(earlier)
+    return any(
+        earlier_keys.get(conflict_key, transaction) != transaction
+        for conflict_key, transaction in slots(later).items()
+    )

@@ -1,11 +1,11 @@
-"""Versions of this software, as nodes report them and intents ask for them."""
+"""Comparison of the software versions that nodes report and intents require."""
 
 from functools import lru_cache
 
 
 @lru_cache(maxsize=64)
 def version_of(text: str) -> tuple[int, ...]:
-    """What a version like 1.2.3 is compared by; any other text is older than all."""
+    """Parse a version such as "1.2.3" into a comparable tuple. Invalid text gives (), the oldest version."""
     parts = text.split(".")
     if not all(part.isascii() and part.isdigit() and len(part) <= 6 for part in parts):
         return ()

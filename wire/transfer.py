@@ -1,4 +1,4 @@
-"""Whole private keys that leave or enter a vault: the `export` and `import` members of an intent (R8)."""
+"""The `export` and `import` fields of an intent, by which whole private keys leave or enter a vault (R8)."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -15,10 +15,11 @@ _TAG = "quorate/export-key/v1"
 
 @dataclass(frozen=True)
 class Recipient(Record):
-    """Who alone can open an Export (N20).
+    """The node that alone can decrypt an exported key (N20).
 
-    signing_key, encryption_key: of a node that every voter has pinned, 32 bytes each; key: its X25519 key for
-    this one export, 32 bytes; signature: by signing_key, 64 bytes, so that nobody can put another key there.
+    `signing_key` and `encryption_key` are the identity keys of a node that every voter has pinned. `key` is
+    that node's X25519 key for this single export. `signature` is made with `signing_key`, so that nobody can
+    substitute another key.
     """
 
     signing_key: Hash
@@ -36,12 +37,12 @@ class Recipient(Record):
         encryption_key: bytes,
         key: bytes,
     ) -> "Recipient":
-        """sign: Ed25519 with the node's identity key."""
+        """Build a recipient and sign its export key. `sign` signs with the node's Ed25519 identity key."""
         return cls(signing_key, encryption_key, key, sign(_signed_bytes(vault_id, key)))
 
     @property
     def node_id(self) -> str:
-        """It follows from the keys (R4)."""
+        """Return the node id that is derived from the identity keys (R4)."""
         return node_id(self.signing_key, self.encryption_key)
 
     def to_json(self) -> dict[str, Json]:
@@ -49,20 +50,20 @@ class Recipient(Record):
 
     @classmethod
     def from_fields(cls, fields: Fields) -> "Recipient":
-        named = fields.identifier("node_id")
+        claimed_id = fields.identifier("node_id")
         recipient = super().from_fields(fields)
-        if recipient.node_id != named:
+        if recipient.node_id != claimed_id:
             raise WireError(fields.path("node_id"), "is not that of its keys")
         return recipient
 
     def verify(self, vault_id: str) -> bool:
-        """Whether the node made the key for an export of this vault."""
+        """Return whether the node signed `key` for an export of this vault."""
         return verify_signature(self.signing_key, _signed_bytes(vault_id, self.key), self.signature)
 
 
 @dataclass(frozen=True)
 class Importer(Record):
-    """Who brings the private keys that `expected` announces. node_id: a holder of the target group."""
+    """The target holder that supplies the private keys that the intent's `expected` announces."""
 
     node_id: Id
 

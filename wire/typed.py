@@ -1,25 +1,26 @@
-"""What people type, paste and save, read in one way everywhere: the text of files, ids, passwords."""
+"""Uniform normalization of what users type, paste and save: text files, ids and passwords."""
 
 import re
 import unicodedata
 from uuid import UUID
 
-# As PowerShell and the Windows editor write them; without a mark the second byte of ASCII text tells.
+# The UTF-16 byte order marks, which PowerShell and Notepad write. Without a mark, UTF-16 is recognized by a
+# zero among the first two bytes.
 _UTF16 = (b"\xff\xfe", b"\xfe\xff")
 MARK = "\ufeff"
-# What word processors and messengers make of the dashes of an id, and put around it.
+# The characters that word processors and messengers put around an id or substitute for its dashes.
 _BESIDE_DIGITS = re.compile(r"[\s{}\"'\u200b-\u200d\u2060\ufeff\u2010-\u2015\u2212-]|urn:uuid:")
 _DIGITS = re.compile(r"[0-9a-f]{32}")
 
 
 class TypedError(ValueError):
-    """What cannot be read, said as the end of a sentence about it: "is saved as UTF-16"."""
+    """User input is invalid. The message completes a sentence about the input: "is saved as UTF-16"."""
 
 
 def read_text(data: bytes) -> str:
-    """The text of a file that somebody saved, without byte order mark, its lines ended by \\n.
+    """Decode a UTF-8 text file, remove its byte order mark and normalize its line endings to LF.
 
-    Raises TypedError.
+    Raises `TypedError`.
     """
     _refuse_utf16(data)
     try:
@@ -29,9 +30,9 @@ def read_text(data: bytes) -> str:
 
 
 def read_lines(data: bytes) -> list[bytes]:
-    """The lines of a file of ASCII text, whatever its line ends, without empty ones and white space around.
+    """Return the non-empty lines of an ASCII file without surrounding white space.
 
-    Raises TypedError.
+    Any line endings are accepted. Raises `TypedError`.
     """
     _refuse_utf16(data)
     lines = data.removeprefix(MARK.encode()).splitlines()
@@ -44,9 +45,9 @@ def _refuse_utf16(data: bytes) -> None:
 
 
 def read_id(text: str) -> str:
-    """The id of a vault or organisation as signed objects have it, whatever its letter case and dashes.
+    """Return a vault's or organisation's id in the canonical UUID form that signed objects use.
 
-    Raises TypedError.
+    Letter case, dashes and quotes in the input are ignored. Raises `TypedError`.
     """
     digits = _BESIDE_DIGITS.sub("", text.lower())
     if not _DIGITS.fullmatch(digits):
@@ -55,20 +56,20 @@ def read_id(text: str) -> str:
 
 
 def password_forms(text: str, *, of_files: bool = False) -> tuple[str, ...]:
-    """The one form of a password, then others that 0.1.0 took for the same keystrokes.
+    """Return the normalized password, followed by the variants that 0.1.0 used for the same keystrokes.
 
-    The first is OpaqueString of RFC 8265, composed letters and one kind of space, and has no spaces around,
-    which nobody sees. of_files: also what 0.1.0 made of a file with the password in another encoding. Raises
-    TypedError.
+    The normalized form is the OpaqueString of RFC 8265 (composed letters and one kind of space), without the
+    surrounding spaces that nobody sees. With `of_files`, the variants include what 0.1.0 made of a password
+    file in another encoding. Raises `TypedError`.
     """
     if any("\ud800" <= character <= "\udfff" for character in text):
         raise TypedError("has characters that are not UTF-8: set the terminal to it")
-    spaced = "".join(" " if unicodedata.category(each) == "Zs" else each for each in text)
+    spaced = "".join(" " if unicodedata.category(part) == "Zs" else part for part in text)
     normal = unicodedata.normalize("NFC", spaced).strip()
     forms = [normal, text, unicodedata.normalize("NFC", text), unicodedata.normalize("NFD", text)]
     if of_files:
-        # A byte order mark stayed; what is no UTF-8 became U+FFFD, whatever letter it was.
+        # Release 0.1.0 retained a byte order mark, and turned every byte that was not UTF-8 into U+FFFD.
         utf16 = f"{MARK}{normal}".encode("utf-16-le").decode("utf-8", "replace")
-        old_code_page = "".join(each if each.isascii() else "\ufffd" for each in normal)
-        forms += [*(MARK + each for each in forms), old_code_page, utf16]
+        old_code_page = "".join(part if part.isascii() else "\ufffd" for part in normal)
+        forms += [*(MARK + part for part in forms), old_code_page, utf16]
     return tuple(dict.fromkeys(forms))

@@ -1,7 +1,7 @@
-"""Tokens of wallets' users (JWT, RFC 7519), signed by an issuer that the application's operator runs.
+"""Verification of wallet users' tokens (JWT, RFC 7519), whose issuer the application's operator runs.
 
-The site and the wallet signer read the same token, each with issuer keys of its own configuration (R32): a
-site that is taken over cannot speak for a user.
+The coordinator and the wallet signer verify the same token, each with the issuer keys in its own
+configuration (R32). A compromised coordinator therefore cannot act for a user.
 """
 
 import json
@@ -18,14 +18,14 @@ ALGORITHMS = ("ES256", "EdDSA", "RS256")
 MAX_TOKEN = 8192
 MAX_ID = 200
 _MAX_PEM = 16 * 1024
-# An issuer's clock may be this far ahead, seconds.
+# An issuer's clock may be ahead by this many seconds.
 _SKEW_S = 60
-# In seconds the year 5138.
+# Larger times are treated as milliseconds. In seconds, this value is in the year 5138.
 _MILLISECONDS = 100_000_000_000
 
 
 class TokenError(ValueError):
-    """A token that says nothing about its bearer; `code` is stable."""
+    """A token or an issuer is invalid. `code` is a stable error code."""
 
     def __init__(self, code: str, message: str) -> None:
         super().__init__(message)
@@ -34,10 +34,11 @@ class TokenError(ValueError):
 
 @dataclass(frozen=True)
 class Issuer(Record):
-    """Who may speak for an environment's users.
+    """An issuer that may sign the tokens of an environment's users.
 
-    name: the claim `iss`; algorithm: one of ALGORITHMS; public_key: PEM; audience: the claim `aud`, "" where
-    it is not looked at. Raises TokenError bad_issuer for a key that is not one of the algorithm.
+    `name` is the claim `iss`, `algorithm` is one of `ALGORITHMS`, and `public_key` is in PEM. `audience` is
+    the required claim `aud`, or "" if that claim is not checked. Raises `TokenError` with the code bad_issuer
+    if the key is not a public key of the algorithm.
     """
 
     DEFAULTS = True
@@ -60,7 +61,7 @@ class Issuer(Record):
 
 @dataclass(frozen=True)
 class UserToken:
-    """What a verified token says. expires: Unix seconds."""
+    """The claims of a verified token. `expires` is in Unix seconds."""
 
     environment_id: str
     subject: str
@@ -69,28 +70,30 @@ class UserToken:
 
 
 def claimed_environment(text: str) -> str:
-    """The environment that the token says it is for, unverified: it names the issuers to verify it with.
+    """Return the token's unverified environment id, which selects the issuers to verify it with.
 
-    Raises TokenError malformed.
+    Raises `TokenError` with the code malformed.
     """
     return _text(_unverified(text), "environment_id")
 
 
 def verify(text: str, issuers: Collection[Issuer], *, now: int) -> UserToken:
-    """Check signature, issuer, audience and times; now: Unix seconds.
+    """Verify a token's signature, issuer, audience and times, and return its claims. `now` is in Unix
+    seconds.
 
-    Raises TokenError: malformed, unknown_issuer, bad_signature, expired, not_yet_valid.
+    Raises `TokenError` with the code malformed, unknown_issuer, bad_signature, expired or not_yet_valid.
     """
     name = _unverified(text).get("iss")
-    known = [issuer for issuer in issuers if issuer.name == name]
-    if not known:
+    candidates = [issuer for issuer in issuers if issuer.name == name]
+    if not candidates:
         raise TokenError("unknown_issuer", "was not made by an issuer of its environment")
-    for issuer in known:
+    for issuer in candidates:
         try:
             claims = jwt.decode(
                 text,
                 issuer.public_key,
-                # The issuer's own algorithm, whatever the token's header asks for (RFC 8725, 3.1).
+                # Only the issuer's configured algorithm is allowed, whatever the token's header says (RFC
+                # 8725, 3.1).
                 algorithms=[issuer.algorithm],
                 audience=issuer.audience or None,
                 # Times are checked below, with the caller's clock.
@@ -141,5 +144,5 @@ def _time(claims: dict[str, Any], name: str) -> int:
     value = claims.get(name)
     if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value < 2**53:
         raise TokenError("malformed", f"needs the claim {name}, a time in seconds")
-    # Some issuers write milliseconds: taken for seconds, such a token would never expire.
+    # Some issuers write milliseconds. If these were taken as seconds, the token would never expire.
     return int(value if value < _MILLISECONDS else value / 1000)

@@ -1,8 +1,7 @@
-"""What the user of a wallet asks its parties to do: the text that binds a ceremony to that and nothing else
-(R32).
+"""The wallet order: the document that binds a ceremony to exactly the operation that a user requested (R32).
 
-Every party has it from the room in which they meet (docs/wallets.md) and checks it for itself. It is bound
-into the session id: parties that were told different things never finish.
+Every party obtains the order from the ceremony's room (docs/wallets.md) and checks it independently. The
+order is bound into the session id, so parties that received different orders never finish.
 """
 
 from dataclasses import dataclass
@@ -16,7 +15,7 @@ from wire.fields import Fields, WireError
 from wire.record import Form, Id, Record, integer, text, texts
 
 DOMAIN = "wallet"
-# Of the keys: what they are for.
+# The role that states what a wallet's keys are for.
 ROLE = "user"
 MAX_ORDER = 16 * 1024
 _MAX_ID = 100
@@ -32,7 +31,7 @@ class Operation(StrEnum):
 
     @property
     def makes_shares(self) -> bool:
-        """Whether a new share set comes of it."""
+        """Return whether the operation creates a new share set."""
         return self not in (Operation.SIGN, Operation.EXPORT)
 
 
@@ -45,11 +44,13 @@ _PARTIES = integer(high=MAX_PARTICIPANTS)
 class WalletOrder(Record):
     """One operation on one wallet in one room.
 
-    imported: whether the key was brought from elsewhere; share_set: certificate hash (hex) of the set that
-    takes part, "" where there is none yet; threshold, client_ids and server_shares: of the set that is made,
-    else 0 and empty; client_ids: the one-time ids of the client's parties; message_hash: SHA-256 (hex) of the
-    text that is signed, and address_type: of a signature (wire.chains); recipient: the party that an export
-    is for.
+    * `imported` tells whether the wallet's key was imported.
+    * `share_set` is the certificate hash of the share set that takes part, in hex, or "" if none exists yet.
+    * `threshold`, `client_ids` and `server_shares` describe the new share set, and are 0 or empty if none is
+      created. `client_ids` are the one-time ids of the client's parties.
+    * `message_hash` is the SHA-256 of the text to sign, in hex. `address_type` selects how it is signed
+      (`wire.chains`).
+    * `recipient` is the party that receives an exported key.
     """
 
     NAME, VERSION, MAX_BYTES = "order", 1, MAX_ORDER
@@ -74,7 +75,7 @@ class WalletOrder(Record):
         if bool(self.share_set) != (self.operation not in (Operation.CREATE, Operation.IMPORT)):
             raise WireError("order.share_set", "is that of a wallet that exists")
         if self.operation.makes_shares:
-            # The service's shares alone never suffice (R1, R32).
+            # The server's shares alone must never reach the threshold (R1, R32).
             if not self.server_shares < self.threshold <= self.participants:
                 raise WireError("order.threshold", "must be above the server's shares, and not above all")
         elif self.threshold or self.client_ids or self.server_shares:
@@ -88,7 +89,7 @@ class WalletOrder(Record):
 
     @property
     def participants(self) -> int:
-        """n of the set that is made."""
+        """Return the number of shares (n) in the new share set."""
         return len(self.client_ids) + self.server_shares
 
     def to_json(self) -> dict[str, Json]:
@@ -100,7 +101,7 @@ class WalletOrder(Record):
         return super().from_fields(fields)
 
 
-# As text, so that the bytes that parties bind are those that they were given.
+# The order is embedded as a string, so that the parties bind exactly the bytes that they received.
 _TEXT = Form(
     lambda fields, name: WalletOrder.parse(fields.text(name, max_length=MAX_ORDER).encode()),
     lambda order: order.encode().decode(),
@@ -109,8 +110,10 @@ _TEXT = Form(
 
 @dataclass(frozen=True)
 class Invitation(Record):
-    """What the room of a ceremony says it is for. server_ids: the signer's parties in it, as the site
-    says."""
+    """The stated purpose of a wallet ceremony's room.
+
+    `server_ids` are the ids of the wallet signer's parties in the room, as the coordinator claims them.
+    """
 
     NAME, VERSION, MAX_BYTES = "invitation", 1, 2 * MAX_ORDER
 

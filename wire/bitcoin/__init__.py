@@ -1,4 +1,4 @@
-"""Payments of Bitcoin as each node and the site read them for themselves before they are signed (R34).
+"""Bitcoin transactions and PSBTs, which every node and the coordinator decode independently (R34).
 
-`spend.Spend` is the way in.
+The entry point is `wire.bitcoin.spend.Spend`.
 """

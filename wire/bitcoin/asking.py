@@ -1,4 +1,7 @@
-"""What a PSBT lacks that whoever built it need not know: the site adds it, and nodes check it."""
+"""The PSBT Updater role of BIP 174: adds the key paths that the creator of a PSBT may not know.
+
+The coordinator adds the paths, and the nodes verify them.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -14,26 +17,33 @@ from wire.bitcoin.spend import keys_of, next_scheme, spent_by
 from wire.bitcoin.transaction import Output
 from wire.effects.effect import Unreadable
 
-# Of each account and network: they take a tenth of a second.
+# The number of addresses that are searched in each branch of each network. Deriving them takes about a tenth
+# of a second.
 FOUND_WITHOUT_PATH = 100
 
 
 def with_paths(data: bytes, root: ExtendedPublicKey) -> bytes:
-    """The PSBT; if it does not say of all inputs where their keys are, the root's are looked for by their
-    scripts. Raises Unreadable."""
-    read = Psbt.parse(data)
-    if all(psbt.is_final(each) or psbt.paths(each, INPUT_KEYS) for each in read.inputs):
+    """Return the PSBT with derivation paths added for the keys below `root`.
+
+    The PSBT is unchanged if every input is final or already has a path. Otherwise the keys are found by
+    comparing scripts with the first standard addresses. Raises `Unreadable`.
+    """
+    parsed = Psbt.parse(data)
+    if all(psbt.is_final(each) or psbt.paths(each, INPUT_KEYS) for each in parsed.inputs):
         return data
-    inputs = _named(read.inputs, spent_by(read, BIP340), root, INPUT_KEYS)
-    outputs = _named(read.outputs, read.transaction.outputs, root, OUTPUT_KEYS)
-    return replace(read, inputs=inputs, outputs=outputs).encode()
+    inputs = _named(parsed.inputs, spent_by(parsed, BIP340), root, INPUT_KEYS)
+    outputs = _named(parsed.outputs, parsed.transaction.outputs, root, OUTPUT_KEYS)
+    return replace(parsed, inputs=inputs, outputs=outputs).encode()
 
 
 def scheme_for(data: bytes, root: ExtendedPublicKey) -> str:
-    """By which the root's keys sign a PSBT first. Raises Unreadable where they have nothing to sign."""
-    read = Psbt.parse(data)
-    # What ECDSA needs besides is asked for when the PSBT is read for that.
-    scheme = next_scheme(keys_of(Owner(root), spent_by(read, BIP340), read), read)
+    """Return the signature scheme in which the keys below `root` sign the PSBT first.
+
+    Raises `Unreadable` if these keys have nothing to sign.
+    """
+    parsed = Psbt.parse(data)
+    # ECDSA also needs the previous transactions. That is checked later, when the PSBT is decoded for ECDSA.
+    scheme = next_scheme(keys_of(Owner(root), spent_by(parsed, BIP340), parsed), parsed)
     if not scheme:
         raise Unreadable(
             "a PSBT with nothing to sign for this vault: it is signed already, spends none of the vault's"
@@ -43,34 +53,38 @@ def scheme_for(data: bytes, root: ExtendedPublicKey) -> str:
 
 
 def _named(
-    described: Sequence[Fields],
+    maps: Sequence[Fields],
     outputs: Sequence[Output],
     root: ExtendedPublicKey,
-    names: tuple[bytes, bytes],
+    field_types: tuple[bytes, bytes],
 ) -> tuple[Fields, ...]:
-    """With what says where a key is. outputs: that they are about; names: of such fields."""
-    found = []
-    for fields, output in zip(described, outputs, strict=True):
+    """Return the PSBT maps with a key origin field added wherever the script belongs to `root`.
+
+    `outputs` are the outputs that the maps describe. `field_types` is `INPUT_KEYS` or `OUTPUT_KEYS`.
+    """
+    updated = []
+    for fields, output in zip(maps, outputs, strict=True):
         kind = kind_of(output.script)
         key = _usual(root, kind).get(output.script) if kind and not psbt.is_final(fields) else None
-        found.append({**fields, **_place(key, root, names)} if key else fields)
-    return tuple(found)
+        updated.append({**fields, **_place(key, root, field_types)} if key else fields)
+    return tuple(updated)
 
 
-def _place(key: Key, root: ExtendedPublicKey, names: tuple[bytes, bytes]) -> Fields:
-    place = root.fingerprint() + b"".join(map(u32, key.path))
+def _place(key: Key, root: ExtendedPublicKey, field_types: tuple[bytes, bytes]) -> Fields:
+    """Return the PSBT field that states the key's root fingerprint and derivation path."""
+    origin = root.fingerprint() + b"".join(map(u32, key.path))
     if key.kind == P2TR:
-        return {names[1] + key.public[1:]: b"\0" + place}  # in no script
-    return {names[0] + key.public: place}
+        return {field_types[1] + key.public[1:]: b"\0" + origin}  # The key is in no script leaf.
+    return {field_types[0] + key.public: origin}
 
 
 @lru_cache(maxsize=64)
 def _usual(root: ExtendedPublicKey, kind: Kind) -> dict[bytes, Key]:
-    """The keys of the first addresses, and of the first ones for change, by their scripts."""
-    found = {}
+    """Return the keys of the first standard receiving and change addresses, by their output scripts."""
+    keys = {}
     for branch in ((kind.purpose, coin, 0, change) for coin in (0, 1) for change in (0, 1)):
-        above = root.derive(branch)
-        for number in range(FOUND_WITHOUT_PATH):
-            public = above.child(number).key
-            found[kind.script(public)] = Key(kind, (*branch, number), public)
-    return found
+        parent = root.derive(branch)
+        for index in range(FOUND_WITHOUT_PATH):
+            public = parent.child(index).key
+            keys[kind.script(public)] = Key(kind, (*branch, index), public)
+    return keys

@@ -1,7 +1,7 @@
-"""The outputs of a PSBT that are change, and so are not shown or counted as payments.
+"""Detection of the change outputs of a PSBT, which are not shown or counted as payments.
 
-Anybody can pay dust to any key of a vault. An input therefore proves nothing about where wallets look, beyond
-its own amount.
+Anybody can pay dust to any key of a vault. An input from an account therefore does not prove that a wallet
+watches the account, and justifies change only up to the input's own amount.
 """
 
 from collections import Counter
@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from wire.bitcoin.owner import Key
 
-# Bitcoin Core watches this many addresses of a descriptor from the start (its default keypool).
+# Bitcoin Core initially watches this many addresses of a descriptor (its default keypool).
 MAX_INDEX = 1000
 _LEGACY_MAX_INDEX = 1_000_000
 # Receiving addresses and change addresses.
@@ -22,30 +22,30 @@ Coin = tuple[Key | None, int]
 def find_change(inputs: Iterable[Coin], outputs: Iterable[Coin]) -> tuple[Key | None, ...]:
     """Return the key of each output that is change, and None for each payment.
 
-    Change goes to a usual account on the inputs' network, or back to another account up to the amount that
-    the inputs of that account bring.
+    Change goes to a standard account on the inputs' network, or back to another account up to the amount that
+    the inputs of that account contribute.
     """
-    brought, networks = Counter[object](), set()
+    contributed, networks = Counter[object](), set()
     for key, amount in inputs:
         if key:
-            brought[key.account] += amount
+            contributed[key.account] += amount
             networks.add(key.is_test)
-    found: list[Key | None] = []
+    change: list[Key | None] = []
     for key, amount in outputs:
         if key is None or not is_watched(key) or networks != {key.is_test}:
-            found.append(None)
+            change.append(None)
         elif key.is_usual:
-            found.append(key)
-        elif key.account in brought and amount <= brought[key.account]:
-            brought[key.account] -= amount
-            found.append(key)
+            change.append(key)
+        elif key.account in contributed and amount <= contributed[key.account]:
+            contributed[key.account] -= amount
+            change.append(key)
         else:
-            found.append(None)
-    return tuple(found)
+            change.append(None)
+    return tuple(change)
 
 
 def legacy_change(inputs: Iterable[Key | None], outputs: Iterable[Key | None]) -> tuple[Key | None, ...]:
-    """Return what release 0.2.0 took for change: any amount to the account of any input."""
+    """Return the outputs that release 0.2.0 treated as change: any amount to the account of any input."""
     accounts = {key.account for key in inputs if key}
     return tuple(
         key if key and key.account in accounts and is_watched(key, _LEGACY_MAX_INDEX) else None

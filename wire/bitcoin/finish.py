@@ -1,4 +1,4 @@
-"""From signatures to a PSBT that has them, and to the transaction for the network once none is missing."""
+"""The PSBT Finalizer and Extractor roles of BIP 174: add signatures and build the signed transaction."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -16,15 +16,16 @@ from wire.bitcoin.transaction import Transaction, read_witness
 def finish(
     unsigned: Psbt, keys: Sequence[Key | None], signatures: Mapping[int, bytes]
 ) -> tuple[Psbt, Transaction | None]:
-    """The PSBT with the signatures, and the transaction ready to send, None while inputs lack one.
+    """Add signatures to a PSBT, and return the new PSBT and the transaction that is ready to broadcast.
 
-    keys: of the inputs, None for others'; signatures: 64 bytes each, by input.
+    The transaction is None while any input lacks a signature. `keys` has the vault's key for each input, or
+    None for a foreign input. `signatures` maps input indexes to 64-byte signatures.
     """
     signed = [dict(fields) for fields in unsigned.inputs]
-    for at, signature in signatures.items():
-        key = keys[at]
+    for index, signature in signatures.items():
+        key = keys[index]
         if key is not None:
-            signed[at] |= _signature(key, signature, psbt.sighash(signed[at]))
+            signed[index] |= _signature(key, signature, psbt.sighash(signed[index]))
     final = [_final(key, fields) for key, fields in zip(keys, signed, strict=True)]
     complete = [each for each in final if each is not None]
     if len(complete) < len(final):
@@ -41,20 +42,23 @@ def finish(
 
 
 def lacking(keys: Sequence[Key | None], inputs: Sequence[Fields]) -> set[Kind]:
-    """Of inputs without their signature. keys: of the inputs, None for others', which do not count."""
+    """Return the script types of the vault's inputs that still lack a signature.
+
+    `keys` has the vault's key for each input, or None for a foreign input, which is ignored.
+    """
     return {key.kind for key, fields in zip(keys, inputs, strict=True) if key and _final(key, fields) is None}
 
 
-def _signature(key: Key, signature: bytes, kind: int) -> Fields:
-    """The field that a signer adds."""
+def _signature(key: Key, signature: bytes, sighash_type: int) -> Fields:
+    """Return the PSBT input field that carries a 64-byte signature in Bitcoin's encoding."""
     if key.kind == P2TR:
-        return {psbt.TAPROOT_SIGNATURE: signature if kind == DEFAULT else signature + bytes([ALL])}
+        return {psbt.TAPROOT_SIGNATURE: signature if sighash_type == DEFAULT else signature + bytes([ALL])}
     r, s = (int.from_bytes(half) for half in (signature[:32], signature[32:]))
     return {psbt.SIGNATURE + key.public: encode_dss_signature(r, s) + bytes([ALL])}
 
 
 def _final(key: Key | None, fields: Fields) -> Fields | None:
-    """The input with all that it needs to be spent; None as long as that is not there."""
+    """Return the finalized input, or None if its signature is still missing."""
     if psbt.is_final(fields):
         return fields
     if key is None:

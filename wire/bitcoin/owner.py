@@ -1,7 +1,8 @@
-"""Which scripts in a PSBT are spent by keys below one root key.
+"""Detection of the scripts in a PSBT that belong to keys below one root key.
 
-The PSBT says where their keys come from, and programs write that with the fingerprint of another key or of
-none. So a script counts as the root's only if it is made here once more, from the root and the path.
+A PSBT states the origin of its keys, but wallets often write the fingerprint of another key, or none. A
+script therefore counts as the root's only if deriving it again from the root and the path gives the same
+script.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -11,7 +12,7 @@ from mpc.xpub import HARDENED, ExtendedPublicKey
 from wire.bitcoin import script
 from wire.bitcoin.psbt import Path
 
-# Each step costs a multiplication on the curve. Wallets have five.
+# Each derivation step costs a curve multiplication. Wallets use five steps.
 _MAX_STEPS = 8
 # The coin types of BIP 44.
 _MAIN, _TEST = 0, 1
@@ -19,7 +20,11 @@ _MAIN, _TEST = 0, 1
 
 @dataclass(frozen=True)
 class Kind:
-    """Of scripts. purpose: BIP 43's, with which the usual paths of such keys begin."""
+    """A type of single-key output script.
+
+    `purpose` is the BIP 43 purpose with which the standard paths of this type begin. `script` builds the
+    output script from a public key.
+    """
 
     purpose: int
     script: Callable[[bytes], bytes]
@@ -27,7 +32,7 @@ class Kind:
 
 P2PKH, P2SH_P2WPKH = Kind(44, script.p2pkh), Kind(49, script.p2sh_p2wpkh)
 P2WPKH, P2TR = Kind(84, script.p2wpkh), Kind(86, script.p2tr)
-# By what a script begins with, and how long it is.
+# The script types, by the first two bytes and the length of the script.
 _KINDS: Mapping[tuple[bytes, int], Kind] = {
     (b"\x76\xa9", 25): P2PKH,
     (b"\xa9\x14", 23): P2SH_P2WPKH,
@@ -37,13 +42,17 @@ _KINDS: Mapping[tuple[bytes, int], Kind] = {
 
 
 def kind_of(output: bytes) -> Kind | None:
-    """Of a script that one key spends."""
+    """Return the type of a single-key output script, or None for any other script."""
     return _KINDS.get((output[:2], len(output)))
 
 
 @dataclass(frozen=True)
 class Key:
-    """kind: of the script that it spends; path: from the root; public: 33 bytes."""
+    """A key below the root key.
+
+    `kind` is the type of script that the key spends, `path` is its derivation path from the root, and
+    `public` is the compressed public key of 33 bytes.
+    """
 
     kind: Kind
     path: Path
@@ -51,7 +60,7 @@ class Key:
 
     @property
     def is_test(self) -> bool:
-        """Return whether the path is one of Bitcoin's test networks."""
+        """Return whether the path has the coin type of Bitcoin's test networks."""
         return self.path[:2] == (self.kind.purpose, _TEST)
 
     @property
@@ -67,25 +76,28 @@ class Key:
 
 @dataclass(frozen=True)
 class Owner:
-    """Of all keys below the root."""
+    """Finder for the keys below one root key that spend given output scripts."""
 
     root: ExtendedPublicKey
     _derived: dict[Path, ExtendedPublicKey] = field(default_factory=dict, compare=False, repr=False)
 
-    def key(self, output: bytes, said: Collection[Path]) -> Key | None:
-        """That which spends the script, None for others' scripts. said: where the PSBT says that it is."""
+    def key(self, output: bytes, claimed_paths: Collection[Path]) -> Key | None:
+        """Return the key that spends the script `output`, or None if the script is foreign.
+
+        `claimed_paths` are the derivation paths that the PSBT states for the script.
+        """
         kind = kind_of(output)
-        # Scripts of one key have one path.
-        if kind is None or len(said) != 1:
+        # A single-key script has exactly one path.
+        if kind is None or len(claimed_paths) != 1:
             return None
-        for path in _paths(kind, *said):
+        for path in _paths(kind, *claimed_paths):
             public = self._derive(path).key
             if kind.script(public) == output:
                 return Key(kind, path, public)
         return None
 
     def _derive(self, path: Path) -> ExtendedPublicKey:
-        """Neighbouring keys have most of their path in common."""
+        """Derive the key at `path`, with a cache because neighbouring keys share most of their path."""
         if not path:
             return self.root
         if path not in self._derived:
@@ -94,7 +106,11 @@ class Owner:
 
 
 def _paths(kind: Kind, path: Path) -> Iterator[Path]:
-    """As it is said; and where it may begin at an account's key, in the first account of each network."""
+    """Yield the full paths that a path in a PSBT may stand for.
+
+    The first candidate is the path itself. A path of two steps may be relative to an account key, so it is
+    also tried in the first account of each network.
+    """
     if len(path) <= _MAX_STEPS and all(step < HARDENED for step in path):
         yield path
         if len(path) == 2:

@@ -1,4 +1,4 @@
-"""Partially signed transactions, version 0 (BIP 174, with BIP 371 for taproot) and version 2 (BIP 370)."""
+"""Parser and serializer for PSBT version 0 (BIP 174, with BIP 371 for Taproot) and version 2 (BIP 370)."""
 
 import re
 from collections.abc import Callable, Container, Iterable, Mapping
@@ -10,32 +10,37 @@ from wire.bitcoin.transaction import NO_SEQUENCE, Input, Output, Transaction, en
 from wire.effects.effect import Unreadable
 
 MAGIC = b"psbt\xff"
-# A part of it: of the whole, of one input or of one output. The first byte of a key is its type.
+# One key-value map of a PSBT: the global map, an input or an output. The first byte of a key is the field
+# type.
 Fields = Mapping[bytes, bytes]
 Path = tuple[int, ...]
 
 _UNSIGNED, _TX_VERSION, _FALLBACK_LOCK_TIME = b"\0", b"\2", b"\3"
 _INPUTS, _OUTPUTS, _MODIFIABLE, _VERSION = b"\4", b"\5", b"\6", b"\xfb"
-# Of an input.
+# Field types of an input.
 PREVIOUS, SPENT, SIGNATURE, _SIGHASH = b"\0", b"\1", b"\2", b"\3"
 REDEEM_SCRIPT, WITNESS_SCRIPT, FINAL_SCRIPT, FINAL_WITNESS = b"\4", b"\5", b"\7", b"\x08"
 _TXID, _INDEX, _SEQUENCE, _AFTER_TIME, _AFTER_HEIGHT = b"\x0e", b"\x0f", b"\x10", b"\x11", b"\x12"
 TAPROOT_SIGNATURE, _TAPROOT_SCRIPT_SIGNATURE = b"\x13", b"\x14"
-# Of an output.
+# Field types of an output.
 _AMOUNT, _SCRIPT = b"\3", b"\4"
-# Those that say where a key is: one that signs ECDSA, and taproot's.
+# The field types that hold the derivation path of a key: first for ECDSA, then for Taproot.
 INPUT_KEYS, OUTPUT_KEYS = (b"\x06", b"\x16"), (b"\x02", b"\x07")
 
-_LOCK_TIMES = 500_000_000  # what is below is the height of a block
-# An output with its script, which is a version, a length and a key.
+_LOCK_TIMES = 500_000_000  # A smaller lock time is a block height.
+# A serialized Taproot output: the amount, the script's length, the witness version and the key's length.
 _TAPROOT = re.compile(rb".{8}\x22\x51\x20", re.DOTALL)
 _KEYS = (33, 65)
 _ANY = range(2**32)
 
 
 class _Form(NamedTuple):
-    """Of one type of field. keys, values: how many bytes they have, the type not counted; version: the only
-    one that has it; needed: in that version; read: raises Unreadable for a value of another form."""
+    """The validation rules for one type of PSBT field.
+
+    `keys` and `values` are the allowed sizes in bytes, without the type byte. `version` is the only PSBT
+    version that has the field, and `_Form.needed` tells whether that version requires it. `read` raises
+    `Unreadable` for a malformed value.
+    """
 
     keys: Container[int] = (0,)
     values: Container[int] = _ANY
@@ -45,7 +50,7 @@ class _Form(NamedTuple):
 
 
 def _path(value: bytes) -> Path:
-    """Behind the fingerprint of the key where it begins, which says nothing: programs write any."""
+    """Parse the path in a key origin. The fingerprint is ignored, because wallets write any value."""
     steps = value[4:]
     if len(value) < 4 or len(steps) % 4:
         raise Unreadable("a path that is cut off")
@@ -54,12 +59,14 @@ def _path(value: bytes) -> Path:
 
 def _taproot_path(value: bytes) -> Path:
     reader = Reader(value)
-    # Of the scripts in which the key is; none for the key that spends without them.
+    # Skip the hashes of the script leaves that contain the key. A key-path key has none.
     reader.take(32 * reader.size())
     return _path(reader.rest())
 
 
 def _whole(read: Callable[[Reader], object]) -> Callable[[bytes], None]:
+    """Return a check that parses a value with `read` and rejects trailing bytes."""
+
     def check(value: bytes) -> None:
         reader = Reader(value)
         read(reader)
@@ -70,6 +77,8 @@ def _whole(read: Callable[[Reader], object]) -> Callable[[bytes], None]:
 
 
 def _lock(allowed: range) -> Callable[[bytes], None]:
+    """Return a check that a required lock time lies in the range `allowed`."""
+
     def check(value: bytes) -> None:
         if _number(value) not in allowed:
             raise Unreadable("a height as a time, or a time as a height")
@@ -106,7 +115,7 @@ _INPUT: Mapping[bytes, _Form] = {
     _AFTER_HEIGHT: _Form(values=(4,), version=2, read=_lock(range(1, _LOCK_TIMES))),
     TAPROOT_SIGNATURE: _Form(values=(64, 65)),
     _TAPROOT_SCRIPT_SIGNATURE: _Form((64,), (64, 65)),
-    # BIP 341: a script's place in a tree of at most 128 levels.
+    # The control block of BIP 341, which locates a script in a tree of at most 128 levels.
     b"\x15": _Form(range(33, 33 + 32 * 128 + 1, 32)),
     b"\x16": _TAPROOT_PATH,
     b"\x17": _Form(values=(32,)),
@@ -129,7 +138,7 @@ _OUTPUT: Mapping[bytes, _Form] = {
 
 @dataclass(frozen=True)
 class Psbt:
-    """transaction: what it is about, without signatures."""
+    """A parsed PSBT. `common` is its global map, and `transaction` is the unsigned transaction."""
 
     version: int
     common: Fields
@@ -139,7 +148,7 @@ class Psbt:
 
     @classmethod
     def parse(cls, data: bytes) -> "Psbt":
-        """Raises Unreadable for what the BIPs call invalid."""
+        """Parse a binary PSBT. Raises `Unreadable` for anything that the BIPs declare invalid."""
         reader = Reader(data)
         if reader.take(len(MAGIC)) != MAGIC:
             raise Unreadable("no PSBT")
@@ -156,10 +165,10 @@ class Psbt:
             if unsigned
             else (Reader(common[_INPUTS]).size(), Reader(common[_OUTPUTS]).size())
         )
-        # An entry has a byte at least, so that the data ends before a wrong count does.
+        # Each map takes at least one byte, so an inflated count runs into the end of the data.
         inputs, outputs = (
-            tuple(_checked(reader, forms, version) for _ in range(count))
-            for count, forms in zip(counts, (_INPUT, _OUTPUT), strict=True)
+            tuple(_checked(reader, specs, version) for _ in range(count))
+            for count, specs in zip(counts, (_INPUT, _OUTPUT), strict=True)
         )
         parsed = cls(version, common, inputs, outputs, unsigned or _transaction(common, inputs, outputs))
         if reader.rest():
@@ -173,110 +182,125 @@ class Psbt:
         )
 
     def signed(self, inputs: Iterable[Fields]) -> "Psbt":
-        """With signatures in the inputs, after which nobody can add any, nor outputs (BIP 370, "Signer")."""
+        """Return a copy with the signed `inputs`, to which no inputs or outputs may be added.
+
+        The modifiable flags are cleared as BIP 370 requires of the Signer role.
+        """
         common = dict(self.common)
         if _MODIFIABLE in common:
             common[_MODIFIABLE] = bytes([common[_MODIFIABLE][0] & ~3])
         return replace(self, common=common, inputs=tuple(inputs))
 
     def paying(self, outputs: Iterable[tuple[Output, Fields]]) -> "Psbt":
-        """Others with the same inputs, unsigned, in version 0, which every program reads."""
-        paid, described = zip(*outputs, strict=True)
-        transaction = replace(self.transaction, outputs=paid)
+        """Return an unsigned copy with the same inputs and new `outputs`.
+
+        The copy has version 0, which every wallet can read.
+        """
+        new_outputs, maps = zip(*outputs, strict=True)
+        transaction = replace(self.transaction, outputs=new_outputs)
         common = {_UNSIGNED: transaction.encode(), **_unsigned(self.common, _GLOBAL)}
         inputs = tuple(_unsigned(each, _INPUT) for each in self.inputs)
-        return Psbt(0, common, inputs, tuple(_unsigned(each, _OUTPUT) for each in described), transaction)
+        return Psbt(0, common, inputs, tuple(_unsigned(each, _OUTPUT) for each in maps), transaction)
 
     def lean(self) -> "Psbt":
-        """Without what can be much and proves nothing: witnesses of transactions that are spent; and where
-        all inputs are taproot's, whose signatures are for all amounts, these transactions."""
+        """Return a copy without large data that proves nothing.
+
+        The witnesses of previous transactions are removed. If all inputs are Taproot inputs, the previous
+        transactions are removed entirely, because Taproot signatures commit to all amounts.
+        """
         spent = [each.get(SPENT, b"") for each in self.inputs]
         needed = not all(_TAPROOT.match(each) for each in spent)
         return replace(self, inputs=tuple(_lean(each, needed) for each in self.inputs))
 
 
-def paths(fields: Fields, kinds: tuple[bytes, bytes]) -> set[Path]:
-    """Where the keys that an input or output names are said to be. kinds: INPUT_KEYS or OUTPUT_KEYS."""
+def paths(fields: Fields, field_types: tuple[bytes, bytes]) -> set[Path]:
+    """Return the derivation paths that an input or output claims for its keys.
+
+    `field_types` is `INPUT_KEYS` or `OUTPUT_KEYS`.
+    """
     return {
-        _path(value) if key[:1] == kinds[0] else _taproot_path(value)
+        _path(value) if key[:1] == field_types[0] else _taproot_path(value)
         for key, value in fields.items()
-        if key[:1] in kinds
+        if key[:1] in field_types
     }
 
 
 def is_final(fields: Fields) -> bool:
-    """Whether an input has all that spends it."""
+    """Return whether an input is finalized, which means that it has its final script or witness."""
     return FINAL_SCRIPT in fields or FINAL_WITNESS in fields
 
 
 def as_output(fields: Fields) -> Fields:
-    """What says of an input where its keys are, for an output with the same script."""
+    """Convert the key origin fields of an input to those of an output with the same script."""
     names = dict(zip(INPUT_KEYS, OUTPUT_KEYS, strict=True))
     return {names[key[:1]] + key[1:]: value for key, value in fields.items() if key[:1] in names}
 
 
-def _unsigned(fields: Fields, forms: Mapping[bytes, _Form]) -> Fields:
-    """Without signatures, and what only one version has."""
-    left_out = {each for each, form in forms.items() if form.version is not None} | {_VERSION}
-    if forms is _INPUT:
+def _unsigned(fields: Fields, specs: Mapping[bytes, _Form]) -> Fields:
+    """Return a map without signatures and without the fields that only one PSBT version has."""
+    left_out = {each for each, spec in specs.items() if spec.version is not None} | {_VERSION}
+    if specs is _INPUT:
         left_out |= {SIGNATURE, FINAL_SCRIPT, FINAL_WITNESS, TAPROOT_SIGNATURE, _TAPROOT_SCRIPT_SIGNATURE}
     return {key: value for key, value in fields.items() if key[:1] not in left_out}
 
 
-def _lean(fields: Fields, needed: bool) -> Fields:
+def _lean(fields: Fields, keep_previous: bool) -> Fields:
     if PREVIOUS not in fields:
         return fields
-    if not needed:
+    if not keep_previous:
         return {key: value for key, value in fields.items() if key != PREVIOUS}
     return {**fields, PREVIOUS: Transaction.parse(fields[PREVIOUS]).bare().encode()}
 
 
 def sighash(fields: Fields) -> int:
-    """The kind of signature that an input wants."""
+    """Return the sighash type that an input requests, or 0 if it requests none."""
     return _number(fields.get(_SIGHASH, b""))
 
 
 def final(fields: Fields, script: bytes, witness: tuple[bytes, ...]) -> Fields:
-    """An input with what spends it, and without what led there (BIP 174, "Input Finalizer")."""
-    found = {key: value for key, value in fields.items() if key[:1] not in _UNTIL_FINAL}
-    # Where it is missing, not just empty, Electrum waits for more signatures.
-    found[FINAL_SCRIPT] = script
+    """Return an input with its final script and witness, and without the intermediate fields.
+
+    This is the Input Finalizer role of BIP 174.
+    """
+    finalized = {key: value for key, value in fields.items() if key[:1] not in _UNTIL_FINAL}
+    # The field is written even if it is empty. Without it, Electrum waits for more signatures.
+    finalized[FINAL_SCRIPT] = script
     if witness:
-        found[FINAL_WITNESS] = encode_witness(witness)
-    return found
+        finalized[FINAL_WITNESS] = encode_witness(witness)
+    return finalized
 
 
 def _fields(reader: Reader) -> dict[bytes, bytes]:
-    found: dict[bytes, bytes] = {}
+    fields: dict[bytes, bytes] = {}
     while key := reader.sized():
-        if key in found:
+        if key in fields:
             raise Unreadable("a PSBT with a field twice")
-        found[key] = reader.sized()
-    return found
-
-
-def _checked(reader: Reader, forms: Mapping[bytes, _Form], version: int) -> Fields:
-    fields = _fields(reader)
-    _check(fields, forms, version)
+        fields[key] = reader.sized()
     return fields
 
 
-def _check(fields: Fields, forms: Mapping[bytes, _Form], version: int) -> None:
-    """Types that are not known here stay as they are (BIP 174)."""
+def _checked(reader: Reader, specs: Mapping[bytes, _Form], version: int) -> Fields:
+    fields = _fields(reader)
+    _check(fields, specs, version)
+    return fields
+
+
+def _check(fields: Fields, specs: Mapping[bytes, _Form], version: int) -> None:
+    """Validate the fields of a map against `specs`. Unknown field types are accepted (BIP 174)."""
     for key, value in fields.items():
-        form = forms.get(key[:1])
-        if form is None:
+        spec = specs.get(key[:1])
+        if spec is None:
             continue
         if (
-            len(key) - 1 not in form.keys
-            or len(value) not in form.values
-            or form.version not in (None, version)
+            len(key) - 1 not in spec.keys
+            or len(value) not in spec.values
+            or spec.version not in (None, version)
         ):
             raise Unreadable(f"a PSBT with a field {key[:1].hex()} that does not belong there")
-        if form.read:
-            form.read(value)
-    for type, form in forms.items():
-        if form.needed and form.version == version and type not in fields:
+        if spec.read:
+            spec.read(value)
+    for type, spec in specs.items():
+        if spec.needed and spec.version == version and type not in fields:
             raise Unreadable(f"a PSBT without its field {type.hex()}")
 
 
@@ -285,7 +309,7 @@ def _number(value: bytes) -> int:
 
 
 def _transaction(common: Fields, inputs: tuple[Fields, ...], outputs: tuple[Fields, ...]) -> Transaction:
-    """Of version 2, which has it in parts."""
+    """Assemble the unsigned transaction of a version 2 PSBT from its separate fields."""
     return Transaction(
         _number(common[_TX_VERSION]),
         tuple(
@@ -298,7 +322,10 @@ def _transaction(common: Fields, inputs: tuple[Fields, ...], outputs: tuple[Fiel
 
 
 def _lock_time(common: Fields, inputs: tuple[Fields, ...]) -> int:
-    """BIP 370, "Determining Lock Time": of the kind that suits all inputs, heights first, the latest."""
+    """Return the lock time according to BIP 370, "Determining Lock Time".
+
+    It is the latest lock time of the kind that all inputs support. Heights are preferred to times.
+    """
     bound = [each for each in inputs if _AFTER_HEIGHT in each or _AFTER_TIME in each]
     if not bound:
         return _number(common.get(_FALLBACK_LOCK_TIME, b""))

@@ -1,4 +1,4 @@
-"""The same coins paid once more, of which the network takes one: with a higher fee, or back to the vault."""
+"""Replace-by-fee (RBF): speed up or cancel a payment by spending the same coins with a higher fee."""
 
 from dataclasses import replace
 
@@ -7,38 +7,46 @@ from wire.bitcoin.psbt import Psbt, as_output
 from wire.bitcoin.spend import Spend
 from wire.bitcoin.transaction import Output
 
-# What is worth less than it costs to spend is not passed on (Bitcoin Core's limit for the largest kind).
+# Nodes do not relay an output that is worth less than it costs to spend. This is Bitcoin Core's dust limit
+# for the largest script type.
 _DUST = 546
-# What a signature adds to an input, at most, in bytes.
+# The maximum number of bytes that signing adds to an input.
 _SIGNATURE = 108
 
 
 class Irreplaceable(ValueError):
-    """Says why."""
+    """A transaction cannot be replaced. The message gives the reason."""
 
 
 def replacement(stuck: Spend, rise: int, *, call_off: bool) -> Psbt:
-    """Unsigned. rise: of the fee, in percent; call_off: nothing is paid. Raises Irreplaceable."""
+    """Return an unsigned PSBT that replaces `stuck`, with a fee that is at least `rise` percent higher.
+
+    The additional fee is taken from the change. With `call_off`, the payment is cancelled and all coins
+    return to the vault. Raises `Irreplaceable`.
+    """
     if None in stuck.keys:
         raise Irreplaceable("others pay a part of it, and would have to sign again")
     outputs = list(zip(stuck.psbt.transaction.outputs, stuck.psbt.outputs, strict=True))
-    change = [at for at, key in enumerate(stuck.change) if key]
+    change = [index for index, key in enumerate(stuck.change) if key]
     if call_off:
-        # To where change went, or where a coin was. Only a usual account takes any amount as change.
-        places = [(stuck.change[at], outputs[at][0].script, outputs[at][1]) for at in change]
+        # Pay to a change address or to the address of an input. Prefer a standard account, because only there
+        # does any amount count as change.
+        destinations = [
+            (stuck.change[index], outputs[index][0].script, outputs[index][1]) for index in change
+        ]
         inputs = zip(stuck.keys, stuck.spent, stuck.psbt.inputs, strict=True)
-        places += [(key, spent.script, as_output(fields)) for key, spent, fields in inputs]
-        usual = (each for each in places if each[0] and each[0].is_usual and is_watched(each[0]))
-        _, script, fields = next(usual, places[0])
+        destinations += [(key, spent.script, as_output(fields)) for key, spent, fields in inputs]
+        standard = (each for each in destinations if each[0] and each[0].is_usual and is_watched(each[0]))
+        _, script, fields = next(standard, destinations[0])
         outputs, change = [(Output(stuck.total - stuck.fee, script), fields)], [0]
     if not change:
         raise Irreplaceable("nothing of it comes back to the vault, from which a higher fee could be taken")
-    at = max(change, key=lambda at: outputs[at][0].amount)
-    output, fields = outputs[at]
-    # BIP 125, rule 4: it has to pay for its own way, a satoshi for each byte.
+    index = max(change, key=lambda index: outputs[index][0].amount)
+    output, fields = outputs[index]
+    # BIP 125, rule 4: the replacement must pay for its own relay, at one satoshi per byte.
     size = len(stuck.psbt.transaction.encode()) + _SIGNATURE * len(stuck.keys)
-    left = output.amount - max(-(-stuck.fee * rise // 100), size)
-    if left < _DUST:
+    remaining = output.amount - max(-(-stuck.fee * rise // 100), size)
+    if remaining < _DUST:
         raise Irreplaceable("too little of it comes back to the vault for a higher fee")
-    outputs[at] = replace(output, amount=left), fields
+    outputs[index] = replace(output, amount=remaining), fields
     return stuck.psbt.paying(outputs)

@@ -1,4 +1,4 @@
-"""PSBTs as wallets, shells and people save them."""
+"""Tolerant parser for PSBTs as users supply them: binary, Base64 or hex, pasted or saved to a file."""
 
 import re
 from base64 import b64decode
@@ -7,36 +7,36 @@ from wire.batch import MAX_MESSAGE_BYTES
 from wire.bitcoin.psbt import MAGIC, Psbt
 from wire.effects.effect import Unreadable
 
-# White space, quotes, marks of encodings, and the zeros that PowerShell puts between all letters.
+# This matches white space, quotes, byte order marks, and the zero bytes of PowerShell's UTF-16 output.
 _AROUND = re.compile(rb"[^0-9A-Za-z+/=]")
 _IN_BASE64 = b"cHNidP"
 
 
 def read_saved(data: bytes) -> bytes:
-    """From the bytes themselves, Base64 or hex; without what is much and proves nothing.
+    """Parse a binary, Base64 or hex PSBT, and return it in binary, reduced by `Psbt.lean`.
 
-    Raises Unreadable.
+    Raises `Unreadable` if the PSBT is invalid or the result is longer than `max_bytes`.
     """
     psbt = _bytes(data)
     if not psbt.startswith(MAGIC):
         raise Unreadable("no PSBT, which is binary, Base64 or hex")
-    lean = Psbt.parse(psbt).lean().encode()
-    if len(lean) > MAX_MESSAGE_BYTES:
+    minimized = Psbt.parse(psbt).lean().encode()
+    if len(minimized) > MAX_MESSAGE_BYTES:
         raise Unreadable(
-            f"a PSBT of {len(lean)} bytes without witnesses, at most {MAX_MESSAGE_BYTES} can be signed:"
+            f"a PSBT of {len(minimized)} bytes without witnesses, at most {MAX_MESSAGE_BYTES} can be signed:"
             " spend fewer coins at once"
         )
-    return lean
+    return minimized
 
 
 def _bytes(data: bytes) -> bytes:
-    """Empty for what is no such text."""
+    """Decode Base64 or hex, and return binary PSBTs unchanged. Return b"" for anything else."""
     if data.startswith(MAGIC):
         return data
     text = _AROUND.sub(b"", data)
     try:
         if text.startswith(_IN_BASE64):
-            # Who copies a word by two clicks leaves out the signs at its end.
+            # Selecting the text with a double click omits the padding at its end.
             text = text.rstrip(b"=")
             return b64decode(text + b"=" * (-len(text) % 4), validate=True)
         return bytes.fromhex(text.decode().removeprefix("0x"))

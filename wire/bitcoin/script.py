@@ -1,11 +1,11 @@
-"""Output scripts that one key spends, made of its 33 bytes."""
+"""Bitcoin's single-key output scripts, built from a compressed public key of 33 bytes."""
 
 from hashlib import sha256
 
 from mpc.curves import SECP256K1
 from mpc.hash160 import hash160
 
-# What stands around the hash of a key, and of a script.
+# The bytes before and after the hash in a P2PKH script and in a P2SH script.
 TO_KEY_HASH, TO_SCRIPT_HASH = (b"\x76\xa9\x14", b"\x88\xac"), (b"\xa9\x14", b"\x87")
 
 
@@ -22,28 +22,28 @@ def p2wpkh(key: bytes) -> bytes:
 
 
 def p2tr(key: bytes) -> bytes:
-    """Without scripts (BIP 86)."""
+    """Return the Taproot output script of a key that has no script tree (BIP 86)."""
     internal = SECP256K1.parse_point(b"\x02" + key[1:])
     output = SECP256K1.add(internal, SECP256K1.base_multiply(tap_tweak(key)))
     return b"\x51\x20" + output.encoded[1:]
 
 
 def to_key_hash(hash: bytes) -> bytes:
-    """20 bytes."""
+    """Return the P2PKH output script for a 20-byte key hash."""
     return hash.join(TO_KEY_HASH)
 
 
 def to_script(script: bytes) -> bytes:
-    """For whoever shows the script (BIP 16); a witness program may be one (BIP 141)."""
+    """Return the P2SH output script (BIP 16) of a redeem script or a witness program (BIP 141)."""
     return hash160(script).join(TO_SCRIPT_HASH)
 
 
 def tap_tweak(key: bytes) -> bytes:
-    """The tweak of a key without scripts (BIP 86): hash_TapTweak(P) of BIP 341."""
+    """Return the tweak of a key without a script tree (BIP 86), which is hash_TapTweak(P) of BIP 341."""
     return tagged_hash("TapTweak", key[1:])
 
 
 def tagged_hash(tag: str, message: bytes) -> bytes:
-    """Of BIP 340, 32 bytes."""
+    """Return the 32-byte tagged hash of BIP 340."""
     prefix = sha256(tag.encode()).digest()
     return sha256(prefix + prefix + message).digest()

@@ -1,6 +1,6 @@
-"""What a signature of Bitcoin is made for: 32 bytes that stand for the whole transaction.
+"""Bitcoin's signature hashes: the 32-byte digests of a transaction that are signed.
 
-Only of the kinds DEFAULT and ALL, which leave nobody anything to change later.
+Only SIGHASH_DEFAULT and SIGHASH_ALL are supported, because they let nobody change the transaction later.
 """
 
 from collections.abc import Iterable
@@ -18,38 +18,46 @@ DEFAULT, ALL = 0, 1
 
 @dataclass(frozen=True)
 class Sighashes:
-    """spent: the outputs that the inputs spend, in their order."""
+    """Calculator for the signature hashes of a transaction.
+
+    `spent` holds the outputs that the inputs spend, in input order.
+    """
 
     transaction: Transaction
     spent: tuple[Output, ...]
 
-    def legacy(self, index: int, code: bytes) -> bytes:
-        """code: the script of the output that is spent."""
+    def legacy(self, index: int, script_code: bytes) -> bytes:
+        """Return the pre-SegWit signature hash of an input. `script_code` is the spent output's script."""
         inputs = (
-            replace(each, script=code if at == index else b"")
+            replace(each, script=script_code if at == index else b"")
             for at, each in enumerate(self.transaction.inputs)
         )
         transaction = replace(self.transaction, inputs=tuple(inputs))
         return hash_message("sha256d", transaction.encode() + u32(ALL))
 
-    def segwit(self, index: int, code: bytes) -> bytes:
-        """BIP 143. code: of a key's hash, as if it were spent without a witness."""
+    def segwit(self, index: int, script_code: bytes) -> bytes:
+        """Return the BIP 143 signature hash of an input. `script_code` is the key's P2PKH script."""
         spending = self.transaction.inputs[index]
-        # This kind hashes twice what taproot hashes once.
+        # BIP 143 uses double SHA-256 where Taproot uses single SHA-256.
         outpoints, sequences, outputs = (
             sha256(each).digest() for each in (self._outpoints, self._sequences, self._outputs)
         )
         amount = self.spent[index].amount.to_bytes(8, "little")
         message = (
-            u32(self.transaction.version) + outpoints + sequences + spending.outpoint + sized(code) + amount
+            u32(self.transaction.version)
+            + outpoints
+            + sequences
+            + spending.outpoint
+            + sized(script_code)
+            + amount
         )
         message += u32(spending.sequence) + outputs + u32(self.transaction.lock_time) + u32(ALL)
         return hash_message("sha256d", message)
 
-    def taproot(self, index: int, kind: int) -> bytes:
-        """BIP 341, for the key itself. kind: DEFAULT or ALL."""
+    def taproot(self, index: int, sighash_type: int) -> bytes:
+        """Return the BIP 341 signature hash for a key-path spend. `sighash_type` is `DEFAULT` or `ALL`."""
         transaction = self.transaction
-        message = bytes([0, kind]) + u32(transaction.version) + u32(transaction.lock_time)
+        message = bytes([0, sighash_type]) + u32(transaction.version) + u32(transaction.lock_time)
         message += self._outpoints + self._amounts + self._scripts + self._sequences + self._outputs
         return tagged_hash("TapSighash", message + b"\0" + u32(index))
 

@@ -1,18 +1,19 @@
-"""How Bitcoin writes numbers, and the lengths of what follows."""
+"""Bitcoin's serialization of integers, CompactSize lengths and length-prefixed bytes."""
 
 from wire.cursor import Cursor
 from wire.effects.effect import Unreadable
 
-# What a first byte says of the number behind it.
+# Maps the first byte of a CompactSize to the width of the number that follows it.
 _WIDTHS = {0xFD: 2, 0xFE: 4, 0xFF: 8}
 
 
 class Reader(Cursor):
     def number(self, width: int) -> int:
+        """Read a little-endian unsigned integer of `width` bytes."""
         return int.from_bytes(self.take(width), "little")
 
     def size(self) -> int:
-        """CompactSize, in its shortest form only."""
+        """Read a CompactSize. Raises `Unreadable` unless it is in its shortest encoding."""
         first = self.number(1)
         if first not in _WIDTHS:
             return first
@@ -22,6 +23,7 @@ class Reader(Cursor):
         return value
 
     def sized(self) -> bytes:
+        """Read bytes that are prefixed with their length as a CompactSize."""
         return self.take(self.size())
 
 

@@ -1,4 +1,4 @@
-"""A PSBT as the owner of a root key reads it: what is signed for it, and what that does (R34)."""
+"""Decoder for a PSBT from the viewpoint of one root key: the hashes to sign, and their effects (R34)."""
 
 from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
@@ -21,19 +21,22 @@ from wire.bitcoin.transaction import Input, Output, Transaction
 from wire.effects.effect import NETWORK, Asset, Effect, Pay, Unknown, Unreadable
 
 _COIN = Asset("Bitcoin", symbol="BTC", decimals=8)
-# Worth nothing, so that no limit for the other counts it.
+# Test coins are worthless, so they have their own symbol and never count against a limit for BTC.
 _TEST_COIN = Asset("Bitcoin's test networks", symbol="test BTC", decimals=8)
 _SATOSHIS = 10**8
 _MAX_MONEY = 21_000_000 * _SATOSHIS
 _RETURN = b"\x6a"
-# Of bytes that no address stands for.
+# The number of bytes that are shown of a script that has no address.
 _MAX_SHOWN = 80
 
 
 @dataclass(frozen=True)
 class Spend:
-    """spent: the outputs that the inputs spend; keys: the root's that spend them, None for others' inputs;
-    output_keys: the root's keys of the outputs, None for others' outputs; scheme: of the signatures."""
+    """A validated PSBT in which the vault's inputs and outputs are identified.
+
+    `spent` holds the outputs that the inputs spend. `keys` and `output_keys` hold the vault's key for each
+    input and each output, or None if it is foreign. `scheme` is the signature scheme of this request.
+    """
 
     psbt: Psbt
     spent: tuple[Output, ...]
@@ -43,28 +46,28 @@ class Spend:
 
     @classmethod
     def read(cls, data: bytes, root: ExtendedPublicKey, scheme: str) -> "Spend":
-        """Raises Unreadable for what nobody should sign with this key."""
-        read = Psbt.parse(data)
-        transaction, owner = read.transaction, Owner(root)
+        """Parse and validate a PSBT. Raises `Unreadable` if the keys below `root` should not sign it."""
+        parsed = Psbt.parse(data)
+        transaction, owner = parsed.transaction, Owner(root)
         if len({each.outpoint for each in transaction.inputs}) < len(transaction.inputs):
             raise Unreadable("a PSBT that spends an output twice")
-        spent = spent_by(read, scheme)
+        spent = spent_by(parsed, scheme)
         if not _sum(transaction.outputs) <= _sum(spent) <= _MAX_MONEY:
             raise Unreadable("a PSBT that pays more than its inputs have")
-        keys = keys_of(owner, spent, read)
+        keys = keys_of(owner, spent, parsed)
         output_keys = tuple(
             owner.key(output.script, psbt.paths(fields, psbt.OUTPUT_KEYS))
-            for output, fields in zip(transaction.outputs, read.outputs, strict=True)
+            for output, fields in zip(transaction.outputs, parsed.outputs, strict=True)
         )
-        found = cls(read, spent, keys, output_keys, scheme)
-        if not 0 < len(found.mine) <= MAX_ITEMS:
+        spend = cls(parsed, spent, keys, output_keys, scheme)
+        if not 0 < len(spend.mine) <= MAX_ITEMS:
             raise Unreadable(
-                f"a PSBT with {len(found.mine)} inputs that this key signs with {scheme}: it needs 1 to"
+                f"a PSBT with {len(spend.mine)} inputs that this key signs with {scheme}: it needs 1 to"
                 f" {MAX_ITEMS}, each with the path of its key"
             )
-        if any(psbt.sighash(read.inputs[at]) not in (DEFAULT, ALL) for at in found.mine):
+        if any(psbt.sighash(parsed.inputs[index]) not in (DEFAULT, ALL) for index in spend.mine):
             raise Unreadable("a PSBT that wants signatures with which others can change it")
-        return found
+        return spend
 
     @cached_property
     def change(self) -> tuple[Key | None, ...]:
@@ -83,26 +86,28 @@ class Spend:
 
     @cached_property
     def mine(self) -> dict[int, Key]:
-        """The inputs that the items are for."""
+        """Return the keys of the vault's inputs that this scheme signs, by input index."""
         taproot = self.scheme == BIP340
-        return {at: key for at, key in enumerate(self.keys) if key and (key.kind == P2TR) == taproot}
+        return {index: key for index, key in enumerate(self.keys) if key and (key.kind == P2TR) == taproot}
 
     @cached_property
     def items(self) -> tuple[BatchItem, ...]:
-        """What is signed, hashed already."""
+        """Return the signature hash, derivation path and tweaks of each input to sign."""
         sighashes = Sighashes(self.psbt.transaction, self.spent)
-        return tuple(self._item(sighashes, at, key) for at, key in self.mine.items())
+        return tuple(self._item(sighashes, index, key) for index, key in self.mine.items())
 
-    def _item(self, sighashes: Sighashes, at: int, key: Key) -> BatchItem:
+    def _item(self, sighashes: Sighashes, index: int, key: Key) -> BatchItem:
         if key.kind == P2TR:
             tweak = Tweak(script.tap_tweak(key.public), x_only=True)
-            return BatchItem(sighashes.taproot(at, psbt.sighash(self.psbt.inputs[at])), key.path, (tweak,))
+            return BatchItem(
+                sighashes.taproot(index, psbt.sighash(self.psbt.inputs[index])), key.path, (tweak,)
+            )
         digest = sighashes.legacy if key.kind == P2PKH else sighashes.segwit
-        return BatchItem(digest(at, script.p2pkh(key.public)), key.path)
+        return BatchItem(digest(index, script.p2pkh(key.public)), key.path)
 
     @property
     def total(self) -> int:
-        """Of all inputs."""
+        """Return the sum of all inputs, in satoshis."""
         return _sum(self.spent)
 
     @property
@@ -111,7 +116,7 @@ class Spend:
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
-        """The fee last."""
+        """Return the payments and warnings of the transaction, with the fee last."""
         mixed = [Unknown("it mixes test and main paths, so real coins may pass for test coins")]
         return *(mixed if self.mixes_networks else ()), *self._effects(self.change)
 
@@ -121,7 +126,7 @@ class Spend:
 
     def _effects(self, changes: Sequence[Key | None]) -> Iterator[Effect]:
         outputs = self.psbt.transaction.outputs
-        if others := [str(at) for at, key in enumerate(self.keys) if key is None]:
+        if others := [str(index) for index, key in enumerate(self.keys) if key is None]:
             yield Unknown(f"others pay a part of it, with input {', '.join(others)}")
         for output, change in zip(outputs, changes, strict=True):
             if change is None:
@@ -142,7 +147,7 @@ class Spend:
 
     @property
     def text(self) -> str:
-        """All inputs and outputs, for people."""
+        """Return a listing of all inputs and outputs for people."""
         return "\n".join(self._lines())
 
     def _lines(self) -> Iterator[str]:
@@ -150,12 +155,14 @@ class Spend:
             ("Input", self.spent, self.keys),
             ("Output", self.psbt.transaction.outputs, self.change),
         ):
-            for at, (output, key) in enumerate(zip(outputs, keys, strict=True)):
-                whose = f" (this vault's, {path_text(key.path)})" if key else ""
-                where = self._address(output) or f"script 0x{output.script.hex()}"
-                yield f"{name} {at}: {self._amount(output)}, {where}{whose}"
-        if left := [str(at) for at, key in enumerate(self.keys) if key and at not in self.mine]:
-            yield f"Signed by another request, with another scheme: input {', '.join(left)}"
+            for index, (output, key) in enumerate(zip(outputs, keys, strict=True)):
+                ownership = f" (this vault's, {path_text(key.path)})" if key else ""
+                destination = self._address(output) or f"script 0x{output.script.hex()}"
+                yield f"{name} {index}: {self._amount(output)}, {destination}{ownership}"
+        if other_inputs := [
+            str(index) for index, key in enumerate(self.keys) if key and index not in self.mine
+        ]:
+            yield f"Signed by another request, with another scheme: input {', '.join(other_inputs)}"
 
     def _amount(self, output: Output) -> str:
         whole, rest = divmod(output.amount, _SATOSHIS)
@@ -166,40 +173,50 @@ class Spend:
 
     @cached_property
     def _coin(self) -> Asset:
-        """By the second step of all keys' paths (BIP 44)."""
+        """Return BTC or test BTC, according to the coin type in the paths of the vault's inputs (BIP 44)."""
         test = all(key.is_test for key in self.keys if key)
         return _TEST_COIN if test else _COIN
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
-        """`psbt` with the signatures of the items, in Base64; once none is missing `transaction`, in hex;
-        `next_scheme` where the root's own are missing."""
-        made = (each.signature for each in signatures)
-        signed, transaction = finish(self.psbt, self.keys, dict(zip(self.mine, made, strict=True)))
-        finished = {"psbt": b64encode(signed.encode()).decode()}
+        """Apply one signature per item, and return the result fields of the API.
+
+        `psbt` is the signed PSBT in Base64. Once no signature is missing, `transaction` is the final
+        transaction in hex. If some of the vault's inputs are still unsigned, `next_scheme` names their
+        scheme.
+        """
+        raw_signatures = (each.signature for each in signatures)
+        signed, transaction = finish(self.psbt, self.keys, dict(zip(self.mine, raw_signatures, strict=True)))
+        result = {"psbt": b64encode(signed.encode()).decode()}
         if transaction:
-            finished["transaction"] = transaction.encode().hex()
+            result["transaction"] = transaction.encode().hex()
         elif scheme := next_scheme(self.keys, signed):
-            finished["next_scheme"] = scheme
-        return finished
+            result["next_scheme"] = scheme
+        return result
 
 
-def spent_by(read: Psbt, scheme: str) -> tuple[Output, ...]:
-    """The outputs that its inputs spend. Raises Unreadable where that is not sure enough for the scheme."""
-    inputs = zip(read.transaction.inputs, read.inputs, strict=True)
-    return tuple(_spent(f"input {at}", *each, scheme) for at, each in enumerate(inputs))
+def spent_by(parsed: Psbt, scheme: str) -> tuple[Output, ...]:
+    """Return the outputs that the PSBT's inputs spend.
+
+    Raises `Unreadable` if the PSBT does not prove them well enough for `scheme`.
+    """
+    inputs = zip(parsed.transaction.inputs, parsed.inputs, strict=True)
+    return tuple(_spent(f"input {index}", *each, scheme) for index, each in enumerate(inputs))
 
 
-def keys_of(owner: Owner, spent: Sequence[Output], read: Psbt) -> tuple[Key | None, ...]:
-    """Of the inputs."""
+def keys_of(owner: Owner, spent: Sequence[Output], parsed: Psbt) -> tuple[Key | None, ...]:
+    """Return the vault's key for each input, or None for a foreign input."""
     return tuple(
         owner.key(output.script, psbt.paths(fields, psbt.INPUT_KEYS))
-        for output, fields in zip(spent, read.inputs, strict=True)
+        for output, fields in zip(spent, parsed.inputs, strict=True)
     )
 
 
-def next_scheme(keys: Sequence[Key | None], read: Psbt) -> str:
-    """Of signatures that the root's inputs lack, "" where they lack none. keys: as a Spend has them."""
-    kinds = lacking(keys, read.inputs)
+def next_scheme(keys: Sequence[Key | None], parsed: Psbt) -> str:
+    """Return the scheme of the signatures that the vault's inputs still lack, or "" if they lack none.
+
+    `keys` is the result of `keys_of`.
+    """
+    kinds = lacking(keys, parsed.inputs)
     if not kinds:
         return ""
     return BIP340 if kinds == {P2TR} else ECDSA
@@ -210,13 +227,13 @@ def _sum(outputs: Sequence[Output]) -> int:
 
 
 def _spent(name: str, spending: Input, fields: Fields, scheme: str) -> Output:
-    """The output that an input spends.
+    """Return the output that an input spends, after checking what the PSBT claims about it.
 
-    Signatures of ECDSA commit to no amount, or to that of their own input alone: two requests with different
-    lies would add up to a huge fee. So the transaction that made the output has to be there, whose id says
-    that it is true. Taproot's commit to all of them.
+    An ECDSA signature commits to no amount, or only to the amount of its own input. Two requests with
+    different false amounts could therefore combine into a transaction with a huge fee. For ECDSA the previous
+    transaction must be present, because its id proves the amount. Taproot signatures commit to all amounts.
     """
-    said = Output.read(Reader(fields[psbt.SPENT])) if psbt.SPENT in fields else None
+    claimed = Output.read(Reader(fields[psbt.SPENT])) if psbt.SPENT in fields else None
     if psbt.PREVIOUS in fields:
         previous = Transaction.parse(fields[psbt.PREVIOUS])
         if previous.txid != spending.txid or spending.index >= len(previous.outputs):
@@ -224,10 +241,10 @@ def _spent(name: str, spending: Input, fields: Fields, scheme: str) -> Output:
                 f"a PSBT whose {name} comes with another transaction than the one that it spends"
             )
         output = previous.outputs[spending.index]
-        if said not in (None, output):
+        if claimed not in (None, output):
             raise Unreadable(f"a PSBT whose {name} spends something else than it says")
-    elif said and scheme == BIP340:
-        output = said
+    elif claimed and scheme == BIP340:
+        output = claimed
     else:
         raise Unreadable(f"a PSBT whose {name} lacks the transaction that it spends (non_witness_utxo)")
     _check_scripts(name, output.script, fields)
@@ -235,9 +252,9 @@ def _spent(name: str, spending: Input, fields: Fields, scheme: str) -> Output:
 
 
 def _check_scripts(name: str, output: bytes, fields: Fields) -> None:
-    """BIP 174, "Signer": a script that comes along is the one whose hash stands there."""
+    """Check that the redeem and witness scripts match the hashes in the output (BIP 174, "Signer")."""
     redeem, witness = fields.get(psbt.REDEEM_SCRIPT), fields.get(psbt.WITNESS_SCRIPT)
     program = output if redeem is None else redeem
-    right = redeem is None or output == script.to_script(redeem)
-    if not right or (witness is not None and program != b"\0\x20" + sha256(witness).digest()):
+    redeem_matches = redeem is None or output == script.to_script(redeem)
+    if not redeem_matches or (witness is not None and program != b"\0\x20" + sha256(witness).digest()):
         raise Unreadable(f"a PSBT whose {name} comes with another script than the one that it spends")

@@ -1,4 +1,4 @@
-"""Transactions of Bitcoin, with and without witnesses (BIP 144)."""
+"""Parser and serializer for Bitcoin transactions, with and without witnesses (BIP 144)."""
 
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -7,14 +7,18 @@ from mpc.message_hash import hash_message
 from wire.bitcoin.sizes import Reader, size, sized, u32
 from wire.effects.effect import Unreadable
 
-# In front of the inputs of a transaction with witnesses, where others have how many inputs there are.
+# The marker and flag of a transaction with witnesses. They are placed where other transactions have the input
+# count.
 _WITH_WITNESSES = b"\0\1"
 NO_SEQUENCE = 0xFFFFFFFF
 
 
 @dataclass(frozen=True)
 class Input:
-    """txid: as it is hashed, which people read backwards; index: of the output that is spent."""
+    """A transaction input that spends output number `index` of the transaction `txid`.
+
+    `txid` is in hash byte order, which is the reverse of how it is displayed.
+    """
 
     txid: bytes
     index: int
@@ -27,13 +31,13 @@ class Input:
         return self.txid + u32(self.index)
 
     def encode(self) -> bytes:
-        """Without the witness."""
+        """Serialize the input without its witness."""
         return self.outpoint + sized(self.script) + u32(self.sequence)
 
 
 @dataclass(frozen=True)
 class Output:
-    """amount: in satoshis."""
+    """A transaction output. `amount` is in satoshis."""
 
     amount: int
     script: bytes
@@ -55,16 +59,16 @@ class Transaction:
 
     @classmethod
     def parse(cls, data: bytes, *, signed: bool = True) -> "Transaction":
-        """signed: else it has no witnesses, and may have no inputs (BIP 174).
+        """Parse a transaction. Raises `Unreadable` unless it is in its canonical encoding (R34).
 
-        Raises Unreadable for anything but the one form of a transaction (R34).
+        With `signed=False` the transaction has no witnesses and may have no inputs (BIP 174).
         """
         reader = Reader(data)
         version = reader.number(4)
         has_witnesses = signed and data.startswith(_WITH_WITNESSES, 4)
         if has_witnesses:
             reader.take(len(_WITH_WITNESSES))
-        # No list is longer than the data: an entry that is cut off ends it.
+        # An inflated count does no harm, because the first truncated entry raises an error.
         inputs = tuple(_input(reader) for _ in range(reader.size()))
         outputs = tuple(Output.read(reader) for _ in range(reader.size()))
         if has_witnesses:
@@ -75,18 +79,18 @@ class Transaction:
         return parsed
 
     def encode(self) -> bytes:
-        """As the network takes it."""
+        """Serialize the transaction in the network format."""
         if not any(each.witness for each in self.inputs):
             return self._encode()
         return self._encode(_WITH_WITNESSES, b"".join(encode_witness(each.witness) for each in self.inputs))
 
     @cached_property
     def txid(self) -> bytes:
-        """As it is hashed: witnesses do not count."""
+        """Return the transaction id in hash byte order. The id does not cover witnesses."""
         return hash_message("sha256d", self._encode())
 
     def bare(self) -> "Transaction":
-        """Without witnesses; the id stays."""
+        """Return a copy without witnesses, which has the same id."""
         return replace(self, inputs=tuple(replace(each, witness=()) for each in self.inputs))
 
     def _encode(self, marker: bytes = b"", witnesses: bytes = b"") -> bytes:

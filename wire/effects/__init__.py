@@ -1,10 +1,13 @@
-"""What a signature would do: read from the bytes that are signed, by each node and the site for itself (R34).
+"""Transaction decoders, which determine what a signature would do from the bytes that are signed (R34).
 
-`reader.effects` is the way in; `words` says to people what it found.
+Every node and the coordinator decode independently. The entry point is `wire.effects.reader`, and
+`wire.effects.effect` defines the results.
 
-Everything that can leave an account is a payment to a named party, an allowance, or a fee that the network
-takes. Bytes that a chain accepts in a non-canonical form are decoded as the chain does, or called unknown.
+Everything that can leave an account is reported as a payment to a named party, an allowance, or a network
+fee. Bytes that a chain accepts in a non-canonical form are decoded as the chain decodes them, or are reported
+as unknown.
 
-With `legacy=True` a decoder returns the amounts that release 0.2.0 found, mistakes included. They serve only
-to count the approvals that a node of that release demands (wire.electorate), never for rules or display.
+With `legacy=True`, a decoder returns the amounts that release 0.2.0 found, including its mistakes. These
+amounts serve only to count the approvals that a node of that release demands (`wire.electorate`). They are
+never used for rules or for display.
 """

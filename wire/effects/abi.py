@@ -1,5 +1,4 @@
-"""Arguments of a contract's function, in the strict form of the Solidity ABI specification: no gap, nothing
-behind the end, and every unused bit zero."""
+"""Decoder for the arguments of contract calls in the Solidity ABI encoding."""
 
 from collections.abc import Sequence
 
@@ -12,15 +11,19 @@ _BITS = {"address": 160, "bool": 1, "uint8": 8, "uint256": 256, "bytes32": 256}
 
 
 def arguments(types: Sequence[str], data: bytes) -> list[Argument]:
-    """One for each type: those of _BITS as numbers, `bytes`, and `uint256[]`."""
-    found: list[Argument] = []
+    """Decode one argument for each of `types` in the strict encoding mode of the ABI specification.
+
+    Gaps, trailing bytes and unused bits that are not zero raise `Unreadable`. The supported types are
+    `bytes`, `uint256[]`, and the keys of `_BITS`, which are returned as integers.
+    """
+    values: list[Argument] = []
     end = _WORD * len(types)
     for position, type in enumerate(types):
         number = _word(data, _WORD * position)
         if type in _BITS:
             if number >> _BITS[type]:
                 raise Unreadable(f"an argument that is no {type}")
-            found.append(number)
+            values.append(number)
             continue
         if number != end:
             raise Unreadable("arguments that are not where they belong")
@@ -31,33 +34,36 @@ def arguments(types: Sequence[str], data: bytes) -> list[Argument]:
         if type == "bytes":
             if any(data[start + size : end]):
                 raise Unreadable("something hidden behind an argument")
-            found.append(data[start : start + size])
+            values.append(data[start : start + size])
         else:
-            found.append([_word(data, at) for at in range(start, end, _WORD)])
+            values.append([_word(data, offset) for offset in range(start, end, _WORD)])
     if end != len(data):
         raise Unreadable("more than the function's arguments")
-    return found
+    return values
 
 
 def lenient_arguments(types: Sequence[str], data: bytes) -> list[Argument]:
-    """Return the arguments as the most tolerant Solidity decoder (ABI coder v1) finds them: it masks unused
-    bits, follows any offset and ignores trailing bytes. Raises Unreadable for `bytes` outside the data."""
-    found: list[Argument] = []
+    """Decode the arguments as the most tolerant Solidity decoder (ABI coder v1) does.
+
+    That decoder masks unused bits, follows any offset and ignores trailing bytes. Raises `Unreadable` if a
+    `bytes` argument lies outside the data.
+    """
+    values: list[Argument] = []
     head = data.ljust(_WORD * len(types), b"\0")
     for position, type in enumerate(types):
         number = _word(head, _WORD * position)
         if type in _BITS:
-            found.append(number % 2 ** _BITS[type])
+            values.append(number % 2 ** _BITS[type])
             continue
         end = number + _WORD + _word(data, number)
         if end > len(data):
             raise Unreadable("an argument that is cut off")
-        found.append(data[number + _WORD : end])
-    return found
+        values.append(data[number + _WORD : end])
+    return values
 
 
-def _word(data: bytes, at: int) -> int:
-    word = data[at : at + _WORD]
+def _word(data: bytes, offset: int) -> int:
+    word = data[offset : offset + _WORD]
     if len(word) < _WORD:
         raise Unreadable("an argument that is cut off")
     return int.from_bytes(word)

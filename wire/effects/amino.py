@@ -1,4 +1,4 @@
-"""Cosmos transactions in SIGN_MODE_LEGACY_AMINO_JSON, whose signed bytes are JSON and so look like a text."""
+"""Decoder for Cosmos transactions in SIGN_MODE_LEGACY_AMINO_JSON, whose signed bytes look like a text."""
 
 import json
 import re
@@ -8,7 +8,8 @@ from typing import Any
 from wire.effects import cosmos
 from wire.effects.effect import NETWORK, Effect, Pay, Text, Unknown, Unreadable
 
-# An ADR-036 login message has no chain id, so no chain executes it. Keys are sorted, which puts these first.
+# An ADR-036 login message has no chain id, so no chain executes it. Its keys are sorted, so it always begins
+# with these fields.
 _OFF_CHAIN = '{"account_number":"0","chain_id":"","fee":'
 _DOCUMENT = {"account_number", "chain_id", "fee", "memo", "msgs", "sequence"}
 # Go's JSON encoder escapes these characters.
@@ -16,9 +17,10 @@ _ESCAPED = re.compile("[<>&]")
 
 
 def is_transaction(text: str) -> bool:
-    """Return whether a chain may take the text for a transaction.
+    """Return whether a chain might accept the text as a transaction.
 
-    The test does not parse the text: a message too deep for Python's parser is still a transaction.
+    The check does not parse the text, because a message that is nested too deeply for Python's parser is
+    still a transaction.
     """
     has_members = all(f'"{name}"' in text for name in ("account_number", "chain_id"))
     return has_members and text.lstrip().startswith("{") and not text.startswith(_OFF_CHAIN)
@@ -35,32 +37,32 @@ def effects(text: str) -> tuple[Effect, ...]:
 def _effects(text: str) -> Iterator[Effect]:
     document = json.loads(text)
     canonical = json.dumps(document, separators=(",", ":"), sort_keys=True, ensure_ascii=False)
-    if _ESCAPED.sub(lambda found: f"\\u{ord(found[0]):04x}", canonical) != text:
+    if _ESCAPED.sub(lambda match: f"\\u{ord(match[0]):04x}", canonical) != text:
         raise Unreadable("amino JSON in a non-canonical form")
     document.pop("timeout_height", None)
     chain = cosmos.chain_name(_string(_object(document, _DOCUMENT)["chain_id"]))
-    paid = [each for message in _list(document["msgs"]) for each in _payments(chain, message)]
-    if not paid:
+    payments = [each for message in _list(document["msgs"]) for each in _payments(chain, message)]
+    if not payments:
         raise Unreadable("a payment of nothing")
-    yield from paid
+    yield from payments
     yield from cosmos.memo(_string(document["memo"]))
     for coin in _list(_object(document["fee"], {"amount", "gas"})["amount"]):
-        yield _pay(chain, coin, NETWORK, paid[0].payer)
+        yield _pay(chain, coin, NETWORK, payments[0].payer)
 
 
 def _payments(chain: str, message: Any) -> list[Pay]:
     if _object(message, {"type", "value"})["type"] != "cosmos-sdk/MsgSend":
         raise Unreadable("a message other than MsgSend")
-    sent = _object(message["value"], {"amount", "from_address", "to_address"})
-    payer, payee = (cosmos.account(_string(sent[name])) for name in ("from_address", "to_address"))
-    if not _list(sent["amount"]):
+    send = _object(message["value"], {"amount", "from_address", "to_address"})
+    payer, recipient = (cosmos.account(_string(send[name])) for name in ("from_address", "to_address"))
+    if not _list(send["amount"]):
         raise Unreadable("a payment of nothing")
-    return [_pay(chain, coin, payee, payer) for coin in sent["amount"]]
+    return [_pay(chain, coin, recipient, payer) for coin in send["amount"]]
 
 
-def _pay(chain: str, coin: Any, payee: str, payer: str) -> Pay:
+def _pay(chain: str, coin: Any, recipient: str, payer: str) -> Pay:
     parts = _object(coin, {"amount", "denom"})
-    return cosmos.payment(chain, _string(parts["denom"]), _string(parts["amount"]), payee, payer)
+    return cosmos.payment(chain, _string(parts["denom"]), _string(parts["amount"]), recipient, payer)
 
 
 def _object(value: Any, names: set[str]) -> dict[str, Any]:

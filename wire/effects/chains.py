@@ -1,12 +1,12 @@
-"""Chains like Ethereum by the names that people know, and their coins.
+"""Display names and native coins of well-known EVM chains.
 
-From github.com/ethereum-lists/chains (MIT). Test networks are left out: their coins are worth nothing, and
-have the names of others.
+The data is from github.com/ethereum-lists/chains (MIT). Test networks are omitted, because their coins are
+worthless but have the same symbols as real coins.
 """
 
 from collections.abc import Mapping
 
-# Chain id -> name, symbol of the coin; all coins have 18 decimals.
+# Maps a chain id to the chain's name and the symbol of its coin. All these coins have 18 decimals.
 _KNOWN: Mapping[int, tuple[str, str]] = {
     1: ("Ethereum", "ETH"),
     10: ("OP Mainnet", "ETH"),
@@ -22,21 +22,27 @@ _COINS = {f"chain {number}": coin for number, (_, coin) in _KNOWN.items()}
 
 
 def spoken(chain: str) -> str:
-    """As people call it. chain: of an effect."""
+    """Return the display name of an effect's chain, such as "Ethereum" for "chain 1".
+
+    Other chains are returned unchanged.
+    """
     return _NAMES.get(chain, chain)
 
 
 def written(name: str) -> str:
-    """As effects call it: what `spoken` is said of. Others as they are."""
-    return next((chain for chain, known in _NAMES.items() if known.lower() == name.lower()), name)
+    """Return the name that effects use for a display name, such as "chain 1" for "Ethereum".
+
+    Other names are returned unchanged.
+    """
+    return next((chain for chain, display in _NAMES.items() if display.lower() == name.lower()), name)
 
 
 def symbol(chain: str) -> str:
-    """Of the chain's coin, "" where it has no name here."""
+    """Return the symbol of the chain's native coin, or "" if the chain is not listed."""
     return _COINS.get(chain, "")
 
 
-# In the order in which people choose.
+# The listed chains, in the order in which forms offer them.
 KNOWN = tuple(_NAMES)
-# Nothing else is called so, or a limit on the one would count the other.
+# No token may use these symbols. Otherwise the token and the coin would share a spending limit.
 COINS = frozenset({*_COINS.values(), "SOL", "TRX", "BTC", "test BTC"})

@@ -1,4 +1,4 @@
-"""What calls of Ethereum's contracts do: tokens (ERC-20), collections (ERC-721, ERC-1155) and Safes."""
+"""Decoder for EVM contract calls: tokens (ERC-20), NFT collections (ERC-721, ERC-1155) and Safe accounts."""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
@@ -29,33 +29,38 @@ _MULTI_SEND = {
     "0xA1dabEF33b3B82c7814B6D82A79e50F4AC44102B",
     "0x9641d764fc13c8B624c04430C7356C1C7C8102e2",
 }
-# The same two contracts of 1.5.0, in which the zero address stands for the Safe itself.
+# The same two contracts in version 1.5.0, in which the zero address stands for the Safe itself.
 _MULTI_SEND_150 = {
     "0x218543288004CD07832472D464648173c77D7eB7",
     "0xA83c336B20401Af773B6219BA5027174338D1836",
 }
-# Accounts that own accounts: more than people build, and far from Python's limit.
+# The maximum nesting of Safes that own Safes. It is more than people use, and far below Python's recursion
+# limit.
 _MAX_DEPTH = 4
 _SELECTOR = 4
-# Safe's other operation, 1, lets foreign code do with the account whatever it likes.
+# A Safe's other operation, 1 (DELEGATECALL), lets foreign code do anything with the account.
 _PLAIN_CALL = 0
 _MANY = hash_message("keccak256", b"multiSend(bytes)")[:_SELECTOR]
 
 
 def address(account: bytes | int) -> str:
-    """In full, with its checksum."""
+    """Format an account, given as bytes or as an integer, as a full address with its EIP-55 checksum."""
     return evm_address(account if isinstance(account, bytes) else account.to_bytes(20))
 
 
 def coin(chain: str) -> Asset:
-    """The chain's own. All count 18 decimals."""
+    """Return the native coin of an EVM chain, which always has 18 decimals."""
     return Asset(chain, symbol=chains.symbol(chain), decimals=18)
 
 
 @dataclass(frozen=True)
 class Caller:
-    """Who calls contracts. account: "" for the key that signs; depth: of accounts that it acts through;
-    native: the chain's coin, where that is not like Ethereum's; legacy: see wire.effects."""
+    """The account on whose behalf contract calls are decoded.
+
+    `account` is "" for the signing key. `depth` is the number of Safes through which the key acts. `native`
+    overrides the native coin on a chain that is not an ordinary EVM chain. `legacy` is explained in
+    `wire.effects`.
+    """
 
     chain: str
     account: str = ""
@@ -64,58 +69,63 @@ class Caller:
     legacy: bool = False
 
     def call(self, to: bytes | int, value: int, data: bytes) -> Iterator[Action]:
-        """All that one call does."""
+        """Yield all effects of one call to the account `to`."""
         contract, selector = address(to), data[:_SELECTOR]
         if value or not data:
             yield Pay(self.native or coin(self.chain), value, contract, self.account)
         if not data:
             return
-        types, effects = _FUNCTIONS.get(selector, ((), None))
+        types, decoder = _FUNCTIONS.get(selector, ((), None))
         try:
-            found = abi.arguments(types, data[_SELECTOR:]) if effects else None
+            arguments = abi.arguments(types, data[_SELECTOR:]) if decoder else None
         except Unreadable:
-            found = None
-        if effects is None or found is None:
+            arguments = None
+        if decoder is None or arguments is None:
             yield Call(self.chain, contract, selector.hex(), self.account)
             yield from self.dangers(contract, data)
         else:
-            yield from effects(self, contract, *found)
+            yield from decoder(self, contract, *arguments)
 
     def dangers(self, contract: str, data: bytes) -> Iterator[Action]:
-        """Yield how a call that is not fully decoded could give a Safe away or change its owners.
+        """Yield the ways in which a call that is not fully decoded could take over a Safe or change its
+        owners.
 
         Contracts accept arguments in many non-canonical forms, and none of them may hide such a change.
         """
         if data[:_SELECTOR] not in _GUARDED:
             return
-        types, effects = _GUARDED[data[:_SELECTOR]]
+        types, decoder = _GUARDED[data[:_SELECTOR]]
         try:
-            found = abi.lenient_arguments(types, data[_SELECTOR:])
+            arguments = abi.lenient_arguments(types, data[_SELECTOR:])
         except Unreadable:
             yield Unknown(f"a malformed transaction may take Safe {contract} and all that it has", True)
             return
-        for each in effects(self, contract, *found):
-            if isinstance(each, OwnerChange) or (isinstance(each, Unknown) and each.forbidden):
-                yield each
+        for effect in decoder(self, contract, *arguments):
+            if isinstance(effect, OwnerChange) or (isinstance(effect, Unknown) and effect.forbidden):
+                yield effect
 
 
 _Effects = Callable[..., Iterator[Action]]
 _Table = dict[bytes, tuple[tuple[str, ...], _Effects]]
-# Functions that are decoded from their canonical form, and functions that `Caller.dangers` searches.
+# Decoders by selector: for the functions that are decoded from their canonical form, and for the functions
+# that `Caller.dangers` searches for.
 _FUNCTIONS: _Table = {}
 _GUARDED: _Table = {}
 
 
 def _function(signature: str, tables: Iterable[_Table] = (_FUNCTIONS,)) -> Callable[[_Effects], _Effects]:
-    """Of a contract, as Solidity names it; what is decorated gets caller, contract and the arguments."""
+    """Return a decorator that registers a decoder for the function with this Solidity signature.
+
+    The decoder receives the caller, the contract's address and the function's arguments.
+    """
     types = tuple(signature.partition("(")[2].rstrip(")").split(","))
 
-    def known(effects: _Effects) -> _Effects:
+    def register(decoder: _Effects) -> _Effects:
         for table in tables:
-            table[hash_message("keccak256", signature.encode())[:_SELECTOR]] = types, effects
-        return effects
+            table[hash_message("keccak256", signature.encode())[:_SELECTOR]] = types, decoder
+        return decoder
 
-    return known
+    return register
 
 
 _guarded = partial(_function, tables=(_FUNCTIONS, _GUARDED))
@@ -127,7 +137,7 @@ def permit_deadline(seconds: int) -> int | None:
     return end(seconds or FOR_EVER)
 
 
-# ERC-20, and ERC-721 where it has the same functions
+# ERC-20, and the functions of ERC-721 that have the same selectors
 
 
 @_function("transfer(address,uint256)")
@@ -149,7 +159,7 @@ def _approve(caller: Caller, token: str, spender: int, amount: int) -> Iterator[
 def _permit(
     caller: Caller, token: str, owner: int, spender: int, amount: int, deadline: int, *_signature: int
 ) -> Iterator[Action]:
-    """ERC-2612: hands in what the owner signed."""
+    """Yield the allowance of an ERC-2612 permit, which the owner signed and this call submits."""
     asset = Asset(caller.chain, token)
     yield Allow(asset, amount, address(spender), owner=address(owner), deadline=permit_deadline(deadline))
 
@@ -183,7 +193,8 @@ def _some(
 def _items(
     caller: Caller, token: str, owner: int, to: int, numbers: list[int], amounts: list[int], data: bytes
 ) -> Iterator[Action]:
-    # The standard's contracts refuse lists of two lengths; the longer one's rest would be left out here.
+    # Compliant contracts reject lists of different lengths. Decoding them would hide the rest of the longer
+    # list.
     if len(numbers) != len(amounts):
         yield Unknown(f"a transfer in collection {token} with more items than amounts, or fewer")
         return
@@ -231,7 +242,7 @@ def safe_transaction(
     gas_price: int,
     refund_to: int,
 ) -> Iterator[Action]:
-    """What the Safe does once enough of its owners have signed."""
+    """Yield the effects of a Safe transaction once enough of the Safe's owners have signed it."""
     if caller.depth == _MAX_DEPTH:
         # The inner transaction stays undecoded, and may be a DELEGATECALL.
         yield Unknown(f"a transaction of Safe {safe} within too many others", forbidden=True)
@@ -243,8 +254,8 @@ def safe_transaction(
     if not operations and not caller.legacy:
         yield Unknown(f"a call of Safe {safe} with an empty batch")
     if gas_price:
-        payee = address(refund_to) if refund_to else "whoever sends it"
-        yield Unknown(f"Safe {safe} pays {payee} for gas, and nothing here says how much")
+        recipient = address(refund_to) if refund_to else "whoever sends it"
+        yield Unknown(f"Safe {safe} pays {recipient} for gas, and nothing here says how much")
 
 
 @_only_guarded("execTransactionFromModule(address,uint256,bytes,uint8)")
@@ -314,35 +325,41 @@ def _operate(safe: Caller, operation: int, to: int | bytes, value: int, data: by
 
 
 def _operations(safe: Caller, operation: int, to: int, value: int, data: bytes) -> list[_Operation]:
-    """Those that Safe's own code for many at once would do; else the one alone."""
-    whole: list[_Operation] = [(operation, to, value, data)]
+    """Return the operations in a DELEGATECALL to Safe's own MultiSend contract.
+
+    Any other operation is returned unchanged, as a list of one.
+    """
+    single: list[_Operation] = [(operation, to, value, data)]
     is_150 = address(to) in _MULTI_SEND_150 and not safe.legacy
     if operation == _PLAIN_CALL or not (is_150 or address(to) in _MULTI_SEND) or not data.startswith(_MANY):
-        return whole
+        return single
     try:
         (packed,) = abi.arguments(("bytes",), data[_SELECTOR:])
-        steps = list(_unpacked(packed)) if isinstance(packed, bytes) else whole
+        steps = list(_unpacked(packed)) if isinstance(packed, bytes) else single
     except Unreadable:
-        return whole
-    itself = int(safe.account, 16)
+        return single
+    safe_account = int(safe.account, 16)
     return [
-        (kind, itself if is_150 and target == bytes(20) else target, amount, content)
+        (kind, safe_account if is_150 and target == bytes(20) else target, amount, content)
         for kind, target, amount, content in steps
     ]
 
 
 def _unpacked(packed: bytes) -> Iterator[_Operation]:
-    """operation (1 byte), to (20), value (32), length of the data (32), data."""
-    at = 0
-    while at < len(packed):
-        start = at + 85
-        end = start + int.from_bytes(packed[at + 53 : start])
+    """Yield the operations in MultiSend's packed encoding.
+
+    Each entry consists of operation (1 byte), recipient (20), value (32), data length (32) and data.
+    """
+    offset = 0
+    while offset < len(packed):
+        start = offset + 85
+        end = start + int.from_bytes(packed[offset + 53 : start])
         if end > len(packed):
             raise Unreadable("a transaction that is cut off")
         yield (
-            packed[at],
-            packed[at + 1 : at + 21],
-            int.from_bytes(packed[at + 21 : at + 53]),
+            packed[offset],
+            packed[offset + 1 : offset + 21],
+            int.from_bytes(packed[offset + 21 : offset + 53]),
             packed[start:end],
         )
-        at = end
+        offset = end

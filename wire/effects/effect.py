@@ -1,35 +1,36 @@
-"""Effects: together they are all that a signed message does, and what is not understood is Unknown.
+"""Effects, the results of decoding. Together they describe everything that a signed message does.
 
-The field `via` lists the Safes whose transactions lead to an effect, the outermost first. The bytes do not
-prove that such a contract is a Safe, so people and rules must see its address.
+Whatever a decoder does not understand becomes `Unknown`. The field `via` lists the Safes whose transactions
+lead to an effect, outermost first. The bytes do not prove that such a contract is a Safe, so people and rules
+must see its address.
 """
 
 from dataclasses import dataclass
 
-# To whom fees go: as a payment they are the most that may be taken.
+# The recipient of fees. The amount of such a payment is the maximum that can be charged.
 NETWORK = "the network"
-# Of a token, as permission to take it: any amount.
+# The token allowance that permits any amount.
 UNLIMITED = 2**256 - 1
 # The year 10000, in Unix seconds.
 FOR_EVER = 253_402_300_800
 
 
 def end(seconds: int) -> int | None:
-    """As effects have it: None for ever."""
+    """Return a deadline in Unix seconds, or None if it is so late that it never expires."""
     return seconds if seconds < FOR_EVER else None
 
 
 class Unreadable(ValueError):
-    """Bytes that are not what a reader reads; the message says what they are instead."""
+    """A decoder cannot decode its input. The message is a noun phrase that describes the input."""
 
 
 @dataclass(frozen=True)
 class Asset:
-    """What can be paid on a chain.
+    """A coin, token or NFT on a chain.
 
-    contract: of a token, "" for the chain's own coin; symbol: of a coin that everybody knows; decimals: None
-    where the bytes do not say them; number: of one item in a collection; unsure: if the contract is a
-    collection, the amount is the number of an item.
+    `contract` is a token's contract, or "" for the native coin. `symbol` is set only for well-known coins.
+    `decimals` is None if the signed bytes do not state it. `number` is the token id of an NFT. `unsure` means
+    that the contract could be an NFT collection, in which case the amount is a token id.
     """
 
     chain: str
@@ -42,9 +43,12 @@ class Asset:
 
 @dataclass(frozen=True)
 class Pay:
-    """to: an address in full, or NETWORK; payer: "" for the key that signs; deadline: by when it has to be
-    handed in, in Unix seconds, None for no limit; rent: the amount is an upper bound for the deposit in a new
-    token account on Solana, which the account's owner can withdraw."""
+    """A payment or a network fee.
+
+    `to` is a full address or `NETWORK`, and `payer` is "" for the signing key. `deadline` is the last time at
+    which the signature can be submitted, in Unix seconds, or None for no limit. `rent` means that the amount
+    is an upper bound for the deposit in a new Solana token account, which the account's owner can withdraw.
+    """
 
     asset: Asset
     amount: int
@@ -57,8 +61,12 @@ class Pay:
 
 @dataclass(frozen=True)
 class Allow:
-    """`spender` may take it from now on. amount: None for everything; more: beside what it may take already;
-    owner: "" for the key that signs; until: in Unix seconds, None for good; deadline: as a Pay has it."""
+    """An allowance that lets `spender` take an asset from now on.
+
+    `amount` is None for everything. `more` means that the amount is added to the existing allowance. `owner`
+    is "" for the signing key. `until` is the end of the allowance in Unix seconds, or None if it never ends.
+    `deadline` has the same meaning as in `Pay`.
+    """
 
     asset: Asset
     amount: int | None
@@ -72,8 +80,10 @@ class Allow:
 
 @dataclass(frozen=True)
 class Call:
-    """A function of a contract that nobody here knows. selector: the first bytes of its data, in hex; caller:
-    "" for the key that signs."""
+    """A call of a contract function that no decoder knows.
+
+    `selector` is the start of the call data in hex, and `caller` is "" for the signing key.
+    """
 
     chain: str
     contract: str
@@ -84,8 +94,11 @@ class Call:
 
 @dataclass(frozen=True)
 class OwnerChange:
-    """A change of who controls a Safe. added, removed: an owner's address, "" for none; threshold: how many
-    owners must sign afterwards, None if that number stays."""
+    """A change of who controls a Safe.
+
+    `added` and `removed` are owners' addresses, or "" for none. `threshold` is the number of owners who must
+    sign afterwards, or None if that number does not change.
+    """
 
     chain: str
     safe: str
@@ -97,15 +110,18 @@ class OwnerChange:
 
 @dataclass(frozen=True)
 class Text:
-    """Words of others, for people: they are shown, and do nothing that is known here."""
+    """Untrusted text that is signed. It is shown to approvers and has no known effect on a chain."""
 
     text: str
 
 
 @dataclass(frozen=True)
 class Unknown:
-    """why: what is there instead of something that could be read; forbidden: it gives away an account, so
-    that a node signs it by no rule but one for what nobody can read."""
+    """Content that could not be decoded, which `why` describes.
+
+    `forbidden` means that the content could give away an account. A node then signs it only under a rule that
+    allows blind signing.
+    """
 
     why: str
     forbidden: bool = False

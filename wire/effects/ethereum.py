@@ -1,5 +1,8 @@
-"""Ethereum's transactions before they are signed: legacy, with and without EIP-155, and the types 1 to 4 of
-EIP-2930, 1559, 4844 and 7702."""
+"""Decoder and encoder for unsigned EVM transactions.
+
+It supports legacy transactions with and without EIP-155, and the types 1 to 4 of EIP-2930, EIP-1559, EIP-4844
+and EIP-7702.
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
@@ -28,8 +31,11 @@ _GAS_OF_A_BLOB = 2**17
 
 @dataclass(frozen=True)
 class Transaction:
-    """gas_price, blob_price: the most for one unit; to: b"" makes a contract; chain_id: None where a legacy
-    one names none."""
+    """An unsigned EVM transaction.
+
+    `gas_price` and `blob_price` are the maximum prices per unit of gas. An empty `to` creates a contract.
+    `chain_id` is None for a legacy transaction without EIP-155.
+    """
 
     type: int
     nonce: int
@@ -47,13 +53,15 @@ class Transaction:
 
     @classmethod
     def parse(cls, message: bytes) -> "Transaction":
-        """Raises Unreadable for anything but the one form that a transaction has: with two, people could see
-        one transaction and sign another (R34)."""
+        """Parse an unsigned transaction. Raises `Unreadable` unless it is in its canonical encoding.
+
+        If two encodings were accepted, approvers could see one transaction and sign another (R34).
+        """
         type = message[0] if message and message[0] in _TYPES else _LEGACY
         items, names = rlp.decode(message[1:] if type else message), _FIELDS[type]
         if type == _LEGACY and len(items) > len(names):
             names += ("chain_id",)
-            # EIP-155: two empty places, for the signature.
+            # EIP-155 appends two empty items in place of the signature.
             items = items[:-2]
         if isinstance(items, bytes) or len(items) != len(names):
             raise Unreadable("no transaction of Ethereum")
@@ -64,16 +72,19 @@ class Transaction:
         return parsed
 
     def encode(self) -> bytes:
-        """What is signed."""
+        """Return the bytes that are hashed and signed."""
         if self.type == _LEGACY and self.chain_id is not None:
             return self._encode(self.chain_id, 0, 0)
         return self._encode()
 
     def signed(self, signature: Signature) -> bytes:
-        """What a node of Ethereum takes; one of type 3 as blocks have it, without its blobs."""
+        """Return the signed transaction for broadcasting.
+
+        A transaction of type 3 is returned as blocks contain it, without its blobs.
+        """
         v = signature.recovery_id
         if self.type == _LEGACY:
-            # Yellow Paper, and EIP-155.
+            # The value of v is defined in the Yellow Paper and in EIP-155.
             v += 27 if self.chain_id is None else 35 + 2 * self.chain_id
         r, s = signature.signature[:32], signature.signature[32:]
         return self._encode(v, int.from_bytes(r), int.from_bytes(s))
@@ -84,7 +95,7 @@ class Transaction:
         return (bytes([self.type]) if self.type else b"") + rlp.encode(items)
 
     def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
-        """The fee last."""
+        """Yield the effects of the transaction, with the maximum fee last."""
         chain = "any chain" if self.chain_id is None else f"chain {self.chain_id}"
         if self.chain_id is None:
             yield Unknown("it names no chain, so that it can be sent on every one (EIP-155)")
@@ -108,25 +119,27 @@ def _number(item: rlp.Item) -> int:
 
 
 def _bytes(item: rlp.Item, *sizes: int) -> bytes:
+    """Return an RLP item that must be a byte string, and must have one of `sizes` if any are given."""
     if not isinstance(item, bytes) or (sizes and len(item) not in sizes):
         raise Unreadable("a transaction with a field that Ethereum's have not")
     return item
 
 
-def _list(item: rlp.Item, of: Callable[[rlp.Item], Any], size: int | None = None) -> tuple[Any, ...]:
+def _list(item: rlp.Item, parse_entry: Callable[[rlp.Item], Any], size: int | None = None) -> tuple[Any, ...]:
+    """Parse each entry of an RLP list with `parse_entry`. `size` is the required length, if any."""
     if isinstance(item, bytes) or size not in (None, len(item)):
         raise Unreadable("a transaction with a field that Ethereum's have not")
-    return tuple(map(of, item))
+    return tuple(map(parse_entry, item))
 
 
 def _access(item: rlp.Item) -> tuple[Any, ...]:
-    """An account, and the places in its storage that are paid for beforehand: without any other effect."""
+    """Parse an access list entry: an account and storage keys. It prepays gas and has no other effect."""
     account, keys = _list(item, lambda part: part, 2)
     return _bytes(account, _ACCOUNT), _list(keys, lambda key: _bytes(key, _HASH))
 
 
 def _authorization(item: rlp.Item) -> tuple[bytes, ...]:
-    """Chain, contract, nonce and the signature's three numbers."""
+    """Parse an EIP-7702 authorization: chain id, contract, nonce and three signature values."""
     parts = _list(item, _bytes, 6)
     _bytes(parts[1], _ACCOUNT)
     return parts

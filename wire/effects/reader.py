@@ -1,4 +1,4 @@
-"""From a message, its scheme and its hash to all that a signature would do (R34)."""
+"""The registry of transaction decoders, which picks a decoder by signature scheme and hash function (R34)."""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -12,7 +12,8 @@ from wire.opaque import opaque
 from wire.scripts import visible_text
 
 _Read = Transaction | Message | tron.Transaction | cosmos.Transaction
-# No message is one of two.
+# The parsers to try for each scheme and hash. No message is valid for two of them, so their order does not
+# matter.
 _TRANSACTIONS: Mapping[tuple[str, str], Sequence[Callable[[bytes], _Read]]] = {
     ("ecdsa", "keccak256"): (Transaction.parse,),
     ("ecdsa", "sha256"): (tron.Transaction.parse, cosmos.Transaction.parse),
@@ -22,20 +23,25 @@ _TRANSACTIONS: Mapping[tuple[str, str], Sequence[Callable[[bytes], _Read]]] = {
 
 
 def effects(scheme: str, hash: str, message: bytes, *, legacy: bool = False) -> tuple[Effect, ...]:
-    """At least one. scheme, hash: as a Sign request has them (wire.batch)."""
+    """Return everything that signing `message` would do, as at least one effect.
+
+    `scheme` and `hash` are those of the Sign request (`wire.batch`).
+    """
     text = visible_text(_content(message) if hash == "keccak256" else message)
-    said = () if text is None else (Text(text),)
-    if hidden := opaque(message, hash):
-        return Unknown(hidden), *said
+    text_effects = () if text is None else (Text(text),)
+    if blind_reason := opaque(message, hash):
+        return Unknown(blind_reason), *text_effects
     if parsed := transaction(scheme, hash, message):
         return tuple(parsed.effects(legacy=legacy))
     if text is not None and amino.is_transaction(text) and not legacy:
         return amino.effects(text)
-    return said or (Unknown(f"{len(message)} bytes that are no text, and no transaction that is known here"),)
+    return text_effects or (
+        Unknown(f"{len(message)} bytes that are no text, and no transaction that is known here"),
+    )
 
 
 def transaction(scheme: str, hash: str, message: bytes) -> _Read | None:
-    """None for a message that is none, or none that is known here."""
+    """Parse `message` as a transaction of a supported chain, or return None if it is not one."""
     for parse in _TRANSACTIONS.get((scheme, hash), ()):
         with suppress(Unreadable):
             return parse(message)
@@ -43,7 +49,7 @@ def transaction(scheme: str, hash: str, message: bytes) -> _Read | None:
 
 
 def _content(message: bytes) -> bytes:
-    """Of a text that people sign (EIP-191): what stands behind its length. Other messages as they are."""
+    """Return the text of an EIP-191 personal message. Other messages are returned unchanged."""
     if message.startswith(EVM_TEXT):
         rest = message.removeprefix(EVM_TEXT)
         for digits in range(1, len(str(len(rest))) + 1):

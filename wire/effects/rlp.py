@@ -1,6 +1,7 @@
-"""RLP, in which Ethereum writes its transactions (Yellow Paper, appendix B).
+"""RLP, the serialization format of Ethereum transactions (Yellow Paper, appendix B).
 
-`decode` takes more than one form of some items; whoever needs the only right one encodes again and compares.
+`decode` accepts non-canonical encodings of some items. A caller that needs the canonical encoding encodes the
+result again and compares.
 """
 
 from collections.abc import Sequence
@@ -17,7 +18,7 @@ _MAX_DEPTH = 4
 
 
 def decode(data: bytes) -> Item:
-    """The item with which the data begins."""
+    """Decode the first item in `data`, and ignore any bytes after it."""
     return _read(data, 0, _MAX_DEPTH)[0]
 
 
@@ -30,7 +31,7 @@ def encode(item: Item) -> bytes:
 
 
 def integer(number: int) -> bytes:
-    """As an item: big-endian, without zeros in front."""
+    """Convert an integer to an RLP byte string: big-endian, without leading zeros."""
     return number.to_bytes((number.bit_length() + 7) // 8)
 
 
@@ -41,17 +42,17 @@ def _head(kind: int, size: int) -> bytes:
     return bytes([kind + _MAX_SHORT + len(length)]) + length
 
 
-def _read(data: bytes, at: int, depth: int) -> tuple[Item, int]:
-    """The item that begins there, and where the next one does."""
-    if at >= len(data):
+def _read(data: bytes, offset: int, depth: int) -> tuple[Item, int]:
+    """Decode the item at `offset`, and return it with the offset of the next item."""
+    if offset >= len(data):
         raise Unreadable("an RLP item that is cut off")
-    first = data[at]
+    first = data[offset]
     if first < _BYTES:
-        return data[at : at + 1], at + 1
-    size, start = first - (_LIST if first >= _LIST else _BYTES), at + 1
+        return data[offset : offset + 1], offset + 1
+    size, start = first - (_LIST if first >= _LIST else _BYTES), offset + 1
     if size > _MAX_SHORT:
         start += size - _MAX_SHORT
-        size = int.from_bytes(data[at + 1 : start])
+        size = int.from_bytes(data[offset + 1 : start])
     end = start + size
     if end > len(data):
         raise Unreadable("an RLP item that is cut off")
@@ -59,8 +60,8 @@ def _read(data: bytes, at: int, depth: int) -> tuple[Item, int]:
         return data[start:end], end
     if not depth:
         raise Unreadable("RLP lists within lists that no transaction has")
-    items, at = [], start
-    while at < end:
-        item, at = _read(data, at, depth - 1)
+    items, offset = [], start
+    while offset < end:
+        item, offset = _read(data, offset, depth - 1)
         items.append(item)
-    return items, at
+    return items, offset

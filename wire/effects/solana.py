@@ -1,4 +1,4 @@
-"""What Solana's messages do."""
+"""Decoder for the effects of Solana messages: SOL and token transfers, new token accounts and fees."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -14,27 +14,36 @@ _COIN = Asset(_CHAIN, symbol="SOL", decimals=9)
 _SYSTEM = bytes(32)
 _BUDGET = b58decode("ComputeBudget111111111111111111111111111111")
 _TOKENS = (token_account.TOKENS, token_account.TOKENS_2022)
-# The first bytes of an instruction's data, how long that is, and how many accounts it names.
+# An instruction pattern consists of the first bytes of the data, the data's length and the number of
+# accounts.
 _TRANSFER, _ADVANCE_NONCE = (b"\x02\0\0\0", 12, 2), (b"\x04\0\0\0", 4, 3)
 _TRANSFER_CHECKED = (b"\x0c", 10, 4)
 # Compute budget instructions by their first byte, with the size of their number: heap size, unit limit, unit
 # price and size of loaded accounts. The runtime ignores their accounts and any bytes after the number.
 _UNIT_LIMIT, _UNIT_PRICE = b"\x02", b"\x03"
 _BUDGET_SIZES = {b"\x01": 4, _UNIT_LIMIT: 4, _UNIT_PRICE: 8, b"\x04": 4}
-# Makes an owner's account for a token; the second one goes on where there is one.
+# These instructions create an associated token account. The last one is idempotent: it also succeeds if the
+# account exists.
 _NEW_ACCOUNT = ((b"", 0, 6), (b"\0", 1, 6), (b"\x01", 1, 6))
-# Lamports; units of computing, whose price is in millionths (solana.com/docs/core/fees). Signatures that
-# programs check cost as much each: such programs are calls here, which may take more than that.
+# The fee is in lamports, and the price of a compute unit is in millionths of a lamport
+# (solana.com/docs/core/fees). Signatures that programs verify cost the same fee each. They are not counted,
+# because such programs are reported as unknown calls, which may cost more anyway.
 _FEE_OF_A_SIGNATURE, _MAX_UNITS, _MILLION = 5000, 1_400_000, 1_000_000
-# For an account of a token. Those of the newer program may need more, and so are calls beside that.
+# The rent deposit for a token account. A Token-2022 account may need more, so its creation is also reported
+# as an unknown call.
 _DEPOSIT = 2_039_280
 
 
 @dataclass(frozen=True)
 class Message(Form):
+    """A parsed Solana message with the methods that decode its effects."""
+
     @property
     def durable_nonce(self) -> str:
-        """The account whose nonce it names in place of a recent blockhash, "" for none (solana.com/docs)."""
+        """Return the address of the durable nonce account, or "" if the message uses a recent blockhash.
+
+        See solana.com/docs on durable nonces.
+        """
         first = self.instructions[0] if self.instructions else None
         if first is None or self.accounts[first.program] != _SYSTEM:
             return ""
@@ -45,7 +54,7 @@ class Message(Form):
         return self._address(position) if position < len(self.accounts) else "an account in a lookup table"
 
     def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
-        """The fee last."""
+        """Yield the effects of the message, with the maximum fee last."""
         if self.lookups:
             programs = dict.fromkeys(self._address(each.program) for each in self.instructions)
             called = f", and calls {', '.join(programs)}" if programs else ""
@@ -53,7 +62,7 @@ class Message(Form):
                 f"it works with accounts that are not in the message, but in tables on Solana{called}"
             )
         else:
-            # That a nonce is used up pays nobody; wire.lasting says what it is good for.
+            # Advancing a nonce pays nobody. `wire.lasting` explains the nonce to approvers.
             advances = bool(self.durable_nonce) and self.instructions[0].is_a(_ADVANCE_NONCE)
             for each in self.instructions[advances:]:
                 if self.accounts[each.program] != _BUDGET or not (legacy or _budget(each) is not None):
@@ -61,25 +70,28 @@ class Message(Form):
         yield Pay(_COIN, self._fee(legacy), NETWORK, self._payer(0))
 
     def _effects(self, instruction: Instruction) -> Iterator[Effect]:
-        program, named = self.accounts[instruction.program], instruction.accounts
+        program, positions = self.accounts[instruction.program], instruction.accounts
         if self._opens(instruction):
             # The owner can close the account and keep the deposit.
-            yield Pay(_COIN, _DEPOSIT, self._address(named[2]), self._payer(named[0]), rent=True)
-            if self.accounts[named[5]] == token_account.TOKENS:
+            yield Pay(_COIN, _DEPOSIT, self._address(positions[2]), self._payer(positions[0]), rent=True)
+            if self.accounts[positions[5]] == token_account.TOKENS:
                 return
         if program == _SYSTEM and instruction.is_a(_TRANSFER):
             amount = int.from_bytes(instruction.data[4:], "little")
-            yield Pay(_COIN, amount, self._address(named[1]), self._payer(named[0]))
+            yield Pay(_COIN, amount, self._address(positions[1]), self._payer(positions[0]))
         elif program in _TOKENS and instruction.is_a(_TRANSFER_CHECKED):
-            token = Asset(_CHAIN, self._address(named[1]), decimals=instruction.data[9])
+            token = Asset(_CHAIN, self._address(positions[1]), decimals=instruction.data[9])
             amount = int.from_bytes(instruction.data[1:9], "little")
-            yield Pay(token, amount, self._payee(self.accounts[named[2]]), self._payer(named[3]))
+            yield Pay(token, amount, self._payee(self.accounts[positions[2]]), self._payer(positions[3]))
         else:
             yield Call(_CHAIN, b58encode(program), instruction.data[:8].hex())
 
     def _opens(self, instruction: Instruction) -> bool:
-        """Whether it makes an account for a token: payer, account, owner, token, and two programs, of which
-        another one than Solana's could give the account to anybody."""
+        """Return whether the instruction creates an associated token account under a known token program.
+
+        Its accounts are the payer, the new account, the owner, the mint and two programs. An unknown token
+        program could give the account to anybody.
+        """
         return (
             self.accounts[instruction.program] == token_account.PROGRAM
             and any(map(instruction.is_a, _NEW_ACCOUNT))
@@ -88,16 +100,19 @@ class Message(Form):
 
     @cached_property
     def _owners(self) -> Mapping[bytes, bytes]:
-        """Of the accounts for tokens that the message makes for them, by what these accounts have to be."""
-        made = (each.accounts for each in self.instructions if self._opens(each))
-        parties = ([self.accounts[position] for position in named] for named in made)
+        """Return the owners of the token accounts that the message creates, by derived account address."""
+        creations = (each.accounts for each in self.instructions if self._opens(each))
+        parties = ([self.accounts[position] for position in positions] for positions in creations)
         return {
             token_account.token_account(owner, token, program): owner
             for _, _, owner, token, _, program in parties
         }
 
     def _payee(self, account: bytes) -> str:
-        """Who gets a token; else the account alone: whose that is stands on the chain."""
+        """Return the owner of a token account if the message shows it, or else the labelled account itself.
+
+        The owner of any other token account is known only on the chain.
+        """
         owner = self._owners.get(account)
         return b58encode(owner) if owner else token_account.ACCOUNT + b58encode(account)
 
@@ -105,15 +120,20 @@ class Message(Form):
         return b58encode(self.accounts[position])
 
     def _payer(self, position: int) -> str:
-        """Who signs alone is the vault's key."""
+        """Return the address at `position`, or "" if it is the only signer and therefore the vault's key."""
         return "" if position == 0 and self.signers == 1 else self._address(position)
 
     def _fee(self, legacy: bool) -> int:
-        """The most that it can be: a limit that is not set depends on the programs."""
+        """Return the maximum fee in lamports.
+
+        Without an explicit unit limit the highest limit is assumed, because the default depends on the
+        programs.
+        """
         units = self._largest(_UNIT_LIMIT, _MAX_UNITS, legacy)
         priority = -(-min(units, _MAX_UNITS) * self._largest(_UNIT_PRICE, 0, legacy) // _MILLION)
         if self.version == VERSION_1:
-            # SIMD-0385 has the runtime ignore budget instructions here, but litesvm charges them.
+            # SIMD-0385 tells the runtime to ignore budget instructions in version 1, but litesvm charges
+            # them.
             priority = self.priority_fee if legacy else max(self.priority_fee, priority)
         return self.signers * _FEE_OF_A_SIGNATURE + priority
 
@@ -130,7 +150,7 @@ class Message(Form):
 
 
 def _budget(instruction: Instruction) -> int | None:
-    """Return the number that a compute budget instruction sets, or None if it is of no known kind."""
+    """Return the number that a compute budget instruction sets, or None if its type is unknown."""
     size = _BUDGET_SIZES.get(instruction.data[:1])
     if size is None or len(instruction.data) <= size:
         return None

@@ -1,5 +1,7 @@
-"""Solana's messages, which its transactions are signatures of: the legacy form, version 0, and version 1 of
-SIMD-0385."""
+"""Parser and serializer for Solana messages, the signed part of a transaction.
+
+It supports the legacy format, version 0, and version 1 of SIMD-0385.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -11,32 +13,39 @@ from wire.effects.effect import Unreadable
 
 _KEY, _SIGNATURE = 32, 64
 _LEGACY, _VERSION_0, VERSION_1 = b"", b"\x80", b"\x81"
-# Of a transaction. So no text for people is one: with its first byte it would ask for too many signatures.
+# The maximum size of a transaction. No readable text fits as a message, because its first byte would demand
+# too many signatures.
 _MAX_TRANSACTION, _MAX_TRANSACTION_1 = 1232, 4096
-# Of version 1: signatures; accounts and instructions.
+# The limits of version 1: for signatures, and for accounts and instructions.
 _MAX_SIGNERS, _MAX_PARTS = 12, 64
-# Which four bytes of settings there are: the first two are one number, the fee for a place in front.
+# Each bit of the mask announces four bytes of settings. The first two bits together announce the priority
+# fee.
 _SETTINGS, _PRIORITY = 0b11111, 0b11
 
 
 @dataclass(frozen=True)
 class Instruction:
-    """program, accounts: positions among the message's accounts."""
+    """An instruction. `program` and `accounts` are positions in the message's list of accounts."""
 
     program: int
     accounts: bytes
     data: bytes
 
-    def is_a(self, kind: tuple[bytes, int, int]) -> bool:
-        start, size, accounts = kind
+    def is_a(self, pattern: tuple[bytes, int, int]) -> bool:
+        """Return whether the instruction has the pattern's data prefix, data length and account count."""
+        start, size, accounts = pattern
         return self.data.startswith(start) and (len(self.data), len(self.accounts)) == (size, accounts)
 
 
 @dataclass(frozen=True)
 class Form:
-    """signers: how many accounts sign, of which the first pays the fee; read_only: how many of them, and how
-    many others; lookups: tables of more accounts, with the positions of those that are written and read;
-    mask, settings: which of them version 1 has, and their values."""
+    """The fields of a Solana message.
+
+    `signers` is the number of accounts that sign, and the first of them pays the fee. `read_only` holds the
+    numbers of read-only signers and of other read-only accounts. `lookups` holds address lookup tables, each
+    with the positions of its writable and its read-only accounts. In version 1, `mask` tells which settings
+    are present and `settings` holds their values.
+    """
 
     version: bytes
     signers: int
@@ -50,11 +59,11 @@ class Form:
 
     @classmethod
     def parse(cls, message: bytes) -> Self:
-        """Raises Unreadable for anything but the one form that a message has (R34)."""
+        """Parse a message. Raises `Unreadable` unless it is valid and in its canonical encoding (R34)."""
         version = message[:1] if message[:1] in (_VERSION_0, VERSION_1) else _LEGACY
         data = _Bytes(message.removeprefix(version))
         signers, read_only = data.take(1)[0], data.take(2)
-        # Version 1 does not say how many signatures there are.
+        # A version 1 transaction has no byte for the number of signatures.
         size = (version != VERSION_1) + _SIGNATURE * signers + len(message)
         if size > (_MAX_TRANSACTION_1 if version == VERSION_1 else _MAX_TRANSACTION):
             raise Unreadable("more than a transaction of Solana holds")
@@ -66,6 +75,7 @@ class Form:
 
     @classmethod
     def _read(cls, data: "_Bytes", version: bytes, signers: int, read_only: bytes) -> Self:
+        """Parse the rest of a legacy or version 0 message."""
         accounts = tuple(data.take(_KEY) for _ in range(data.size()))
         blockhash = data.take(_KEY)
         instructions = tuple(
@@ -84,12 +94,13 @@ class Form:
         settings = data.take(4 * mask.bit_count())
         heads = [(*data.take(2), int.from_bytes(data.take(2), "little")) for _ in range(instructions)]
         parts = tuple(
-            Instruction(program, data.take(named), data.take(size)) for program, named, size in heads
+            Instruction(program, data.take(account_count), data.take(size))
+            for program, account_count, size in heads
         )
         return cls(version, signers, read_only, keys, blockhash, parts, mask=mask, settings=settings)
 
     def encode(self) -> bytes:
-        """What is signed."""
+        """Return the bytes that are signed."""
         head = self.version + bytes([self.signers]) + self.read_only
         if self.version == VERSION_1:
             return head + b"".join(self._parts_1())
@@ -123,7 +134,7 @@ class Form:
         )
 
     def signed(self, signature: Signature) -> bytes | None:
-        """What a node of Solana takes; None where others sign too."""
+        """Return the signed transaction for broadcasting, or None unless this key is the only signer."""
         if self.accounts[: self.signers] != (signature.public_key,):
             return None
         if self.version == VERSION_1:
@@ -132,11 +143,11 @@ class Form:
 
     @property
     def priority_fee(self) -> int:
-        """Of version 1, in all."""
+        """Return the total priority fee that a version 1 message sets, in lamports."""
         return int.from_bytes(self.settings[:8], "little") if self.mask & _PRIORITY else 0
 
     def _fits(self) -> bool:
-        """Whether the chain would look at it."""
+        """Return whether the counts and positions are consistent, as Solana requires before execution."""
         if self.version == VERSION_1 and not self._fits_1():
             return False
         loaded = sum(len(written) + len(read) for _, written, read in self.lookups)
@@ -158,7 +169,7 @@ class Form:
 
 class _Bytes(Cursor):
     def size(self) -> int:
-        """Compact-u16: seven bits in each byte, the lowest first."""
+        """Read a compact-u16: seven bits per byte, least significant first."""
         size = 0
         for shift in (0, 7, 14):
             byte = self.take(1)[0]

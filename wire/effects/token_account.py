@@ -1,4 +1,4 @@
-"""Where an owner on Solana has a token: the account that wallets pay to (Associated Token Account)."""
+"""Solana's associated token accounts: the addresses to which wallets send an owner's tokens."""
 
 from functools import lru_cache
 from hashlib import sha256
@@ -8,34 +8,44 @@ from mpc.base58 import b58decode
 PROGRAM = b58decode("ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJA8knL")
 TOKENS = b58decode("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA")
 TOKENS_2022 = b58decode("TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb")
-# Before an account of which the message does not say whose it is.
+# The label before the address of a token account whose owner the message does not show.
 ACCOUNT = "token account "
 _TAG = b"ProgramDerivedAddress"
-# Of Ed25519.
+# The field prime and the curve constant d of Ed25519.
 _PRIME = 2**255 - 19
 _D = -121665 * pow(121666, -1, _PRIME) % _PRIME
 
 
 @lru_cache(maxsize=4096)
 def token_account(owner: bytes, token: bytes, program: bytes = TOKENS) -> bytes:
-    """The first hash, from the highest number down, that is no public key: nobody can sign for it."""
+    """Return the associated token account of `owner` for the mint `token`.
+
+    It is the first hash that is not a public key, counting the bump seed down from 255, so nobody can sign
+    for it.
+    """
     hashes = (
-        sha256(owner + program + token + bytes([number]) + PROGRAM + _TAG).digest()
-        for number in range(255, -1, -1)
+        sha256(owner + program + token + bytes([bump]) + PROGRAM + _TAG).digest()
+        for bump in range(255, -1, -1)
     )
-    return next(each for each in hashes if not _is_key(each))
+    return next(candidate for candidate in hashes if not _is_key(candidate))
 
 
 def is_account_of(account: str, owner: str, token: str) -> bool:
-    """Whether it is the one that wallets pay to; addresses as people read them."""
-    key, coin = b58decode(owner), b58decode(token)
+    """Return whether `account` is the associated token account of `owner` for the mint `token`.
+
+    All three are Base58 addresses. Both token programs are tried.
+    """
+    key, mint = b58decode(owner), b58decode(token)
     return b58decode(account.removeprefix(ACCOUNT)) in (
-        token_account(key, coin),
-        token_account(key, coin, TOKENS_2022),
+        token_account(key, mint),
+        token_account(key, mint, TOKENS_2022),
     )
 
 
 def _is_key(data: bytes) -> bool:
-    """Whether there is a point with this y: x^2 = (y^2 - 1) / (d y^2 + 1) has a root (RFC 8032, 5.1.3)."""
+    """Return whether the bytes are the y coordinate of an Ed25519 point.
+
+    This is the case if x^2 = (y^2 - 1) / (d y^2 + 1) has a root (RFC 8032, 5.1.3).
+    """
     square = pow(int.from_bytes(data, "little") % 2**255, 2, _PRIME)
     return pow((square - 1) * (_D * square + 1), (_PRIME - 1) // 2, _PRIME) in (0, 1)

@@ -1,7 +1,7 @@
-"""Typed data of Ethereum (EIP-712), as wallets get it in JSON: what is signed, and what people read of it.
+"""Parser for EIP-712 typed data in the JSON format of wallets. It produces the signed bytes and a display.
 
-One pass reads, encodes and shows each value (R34). None may be missing, and none be there that the types do
-not name: it would be shown and not signed.
+A single pass parses, encodes and displays each value (R34). No value may be missing. A value that the types
+do not declare is rejected, because it would be displayed but not signed.
 """
 
 import json
@@ -16,11 +16,11 @@ from wire.addresses import evm_address
 from wire.effects.effect import Unreadable
 from wire.scripts import is_visible
 
-# A number, text, Address, bytes, True or False, a list, or the members of a struct by name.
+# An integer, a string, an `Address`, bytes, a boolean, a list, or a dict with the members of a struct.
 Value = Any
 
 _DOMAIN = "EIP712Domain"
-# In the order in which wallets have them where the types do not say it.
+# The domain's fields, in the order that wallets use if the types do not declare the domain.
 _DOMAIN_FIELDS = {
     "name": "string",
     "version": "string",
@@ -28,9 +28,10 @@ _DOMAIN_FIELDS = {
     "verifyingContract": "address",
     "salt": "bytes32",
 }
-# The text of a type names all that it is made of: the work is at most so many times as long as the data.
+# A type string includes all types that it refers to, so the work grows with the number of types times the
+# size of the data.
 _MAX_TYPES = 32
-# Of structs and lists within each other.
+# The maximum nesting of structs and lists.
 _MAX_DEPTH = 16
 _NAME = re.compile(r"[A-Za-z_$][A-Za-z0-9_$]{0,63}")
 _TYPE = re.compile(r"([A-Za-z0-9_$]{1,64})((?:\[[0-9]{0,5}\]){0,8})")
@@ -45,9 +46,12 @@ def _keccak(data: bytes) -> bytes:
 
 @dataclass(frozen=True)
 class TypedData:
-    """type: the text that is hashed for the message's type: with the same text it has the same fields in the
-    same order; encoded: the message as it is hashed; signed: what the key signs the Keccak hash of; lines:
-    all of it for people."""
+    """Parsed and validated EIP-712 typed data.
+
+    `type` is the message's type string (encodeType), so equal strings mean the same fields in the same order.
+    `encoded` is the encoded message before hashing. `signed` holds the bytes whose Keccak hash the key signs.
+    `lines` is the complete content, formatted for people.
+    """
 
     domain: Mapping[str, Value]
     type: str
@@ -58,20 +62,20 @@ class TypedData:
 
     @classmethod
     def parse(cls, data: bytes) -> "TypedData":
-        """Raises Unreadable."""
-        given = _object(_json(data), ("types", "domain", "primaryType", "message"))
-        types, primary = _Types(given["types"], given["domain"]), given["primaryType"]
+        """Parse typed data from JSON. Raises `Unreadable` if it is invalid."""
+        document = _object(_json(data), ("types", "domain", "primaryType", "message"))
+        types, primary = _Types(document["types"], document["domain"]), document["primaryType"]
         if not isinstance(primary, str) or primary == _DOMAIN or primary not in types.members:
             raise Unreadable("typed data whose primaryType is none of its types")
-        reader = _Reader(types)
-        domain, separator = reader.struct(_DOMAIN, given["domain"], 0)
-        message, encoded = reader.struct(primary, given["message"], 0)
+        encoder = _Reader(types)
+        domain, separator = encoder.struct(_DOMAIN, document["domain"], 0)
+        message, encoded = encoder.struct(primary, document["message"], 0)
         signed = b"\x19\x01" + _keccak(separator) + _keccak(encoded)
-        return cls(domain, types.text(primary), message, encoded, signed, tuple(reader.lines))
+        return cls(domain, types.text(primary), message, encoded, signed, tuple(encoder.lines))
 
 
 def _json(data: bytes) -> Value:
-    """Whole numbers may be of any size here, as programs in Python write them."""
+    """Parse JSON without duplicate keys or floats. Integers of any size pass, as Python writes them."""
     try:
         return json.loads(
             data.decode(), object_pairs_hook=_unique, parse_float=_no_number, parse_constant=_no_number
@@ -83,10 +87,10 @@ def _json(data: bytes) -> Value:
 
 
 def _unique(pairs: list[tuple[str, Value]]) -> dict[str, Value]:
-    found = dict(pairs)
-    if len(found) != len(pairs):
+    members = dict(pairs)
+    if len(members) != len(pairs):
         raise Unreadable("typed data that has a name twice")
-    return found
+    return members
 
 
 def _no_number(text: str) -> Value:
@@ -94,20 +98,24 @@ def _no_number(text: str) -> Value:
 
 
 def _object(value: Value, names: tuple[str, ...]) -> dict[str, Value]:
-    """One that has these members and no others."""
+    """Return `value`, which must be a dict with exactly the keys `names`."""
     if not isinstance(value, dict):
         raise Unreadable("typed data with something else where an object belongs")
-    wanted = set(names)
-    if missing := wanted - value.keys():
+    expected = set(names)
+    if missing := expected - value.keys():
         raise Unreadable(f"typed data without {min(missing)}")
-    if unnamed := value.keys() - wanted:
-        raise Unreadable(f"typed data whose types do not name {ascii(min(unnamed))[:80]}")
+    if undeclared := value.keys() - expected:
+        raise Unreadable(f"typed data whose types do not name {ascii(min(undeclared))[:80]}")
     return value
 
 
 @dataclass(frozen=True)
 class _Member:
-    """sizes: of lists of it, the innermost first, None for any; base: of their entries."""
+    """A member of a struct.
+
+    `base` is its type without array suffixes. `sizes` holds the lengths of its array dimensions, innermost
+    first, with None for a dynamic array.
+    """
 
     name: str
     type: str
@@ -116,13 +124,13 @@ class _Member:
 
 
 class _Types:
-    """Structs by name."""
+    """The validated struct types of one document, by name."""
 
-    def __init__(self, given: Value, domain: Value) -> None:
-        if not isinstance(given, dict) or not isinstance(domain, dict) or len(given) > _MAX_TYPES:
+    def __init__(self, raw: Value, domain: Value) -> None:
+        if not isinstance(raw, dict) or not isinstance(domain, dict) or len(raw) > _MAX_TYPES:
             raise Unreadable(f"typed data without domain and up to {_MAX_TYPES} types")
         fields = [{"name": name, "type": type} for name, type in _DOMAIN_FIELDS.items() if name in domain]
-        self.members = {name: _members(name, each) for name, each in ({_DOMAIN: fields} | given).items()}
+        self.members = {name: _members(name, each) for name, each in ({_DOMAIN: fields} | raw).items()}
         if any(_DOMAIN_FIELDS.get(each.name) != each.type for each in self.members[_DOMAIN]):
             raise Unreadable("typed data with a domain that is none of EIP-712")
         for member in (member for members in self.members.values() for member in members):
@@ -131,12 +139,12 @@ class _Types:
         self._hashes: dict[str, bytes] = {}
 
     def text(self, name: str) -> str:
-        """The struct, and in the order of their names all that it is made of (encodeType)."""
-        used, left = {name}, [name]
-        while left:
-            found = {each.base for each in self.members[left.pop()]} & self.members.keys() - used
-            used |= found
-            left += found
+        """Return a struct's type string: the struct, then all structs that it uses, sorted (encodeType)."""
+        used, pending = {name}, [name]
+        while pending:
+            referenced = {each.base for each in self.members[pending.pop()]} & self.members.keys() - used
+            used |= referenced
+            pending += referenced
         return "".join(
             f"{each}({','.join(f'{member.type} {member.name}' for member in self.members[each])})"
             for each in (name, *sorted(used - {name}))
@@ -148,34 +156,34 @@ class _Types:
         return self._hashes[name]
 
 
-def _members(struct: str, given: Value) -> tuple[_Member, ...]:
-    if not _NAME.fullmatch(struct) or struct in _ATOMS or not isinstance(given, list):
+def _members(struct: str, raw: Value) -> tuple[_Member, ...]:
+    if not _NAME.fullmatch(struct) or struct in _ATOMS or not isinstance(raw, list):
         raise Unreadable("typed data with a type that is no struct")
-    found = {}
-    for each in given:
-        field = _object(each, ("name", "type"))
+    members = {}
+    for entry in raw:
+        field = _object(entry, ("name", "type"))
         name, type = (field[part] if isinstance(field[part], str) else "" for part in ("name", "type"))
         parts = _TYPE.fullmatch(type)
-        if not parts or not _NAME.fullmatch(name) or name in found:
+        if not parts or not _NAME.fullmatch(name) or name in members:
             raise Unreadable(f"typed data with a field of {struct} that no struct has")
         sizes = tuple(int(size) if size else None for size in re.findall(r"\[([0-9]*)\]", parts[2]))
-        found[name] = _Member(name, type, parts[1], sizes)
-    return tuple(found.values())
+        members[name] = _Member(name, type, parts[1], sizes)
+    return tuple(members.values())
 
 
 class _Reader:
-    """lines: what it has read, for people."""
+    """An encoder for the values of typed data, which also collects their display in `lines`."""
 
     def __init__(self, types: _Types) -> None:
         self.lines: list[str] = []
         self._types = types
 
-    def struct(self, type: str, given: Value, depth: int, name: str = "") -> tuple[dict[str, Value], bytes]:
-        """Its members by name, and encodeData with the type's hash before it."""
+    def struct(self, type: str, raw: Value, depth: int, name: str = "") -> tuple[dict[str, Value], bytes]:
+        """Return a struct's members by name, and its type hash followed by encodeData."""
         members = self._types.members[type]
         self._say(depth, name or type, "")
-        given = _without_old_name(given) if type == "SafeTx" else given
-        fields = _object(given, tuple(each.name for each in members))
+        raw = _without_old_name(raw) if type == "SafeTx" else raw
+        fields = _object(raw, tuple(each.name for each in members))
         values, encoded = {}, [self._types.hash(type)]
         for each in members:
             values[each.name], word = self._value(
@@ -185,27 +193,27 @@ class _Reader:
         return values, b"".join(encoded)
 
     def _value(
-        self, name: str, base: str, sizes: tuple[int | None, ...], given: Value, depth: int
+        self, name: str, base: str, sizes: tuple[int | None, ...], raw: Value, depth: int
     ) -> tuple[Value, bytes]:
-        """The value, and the 32 bytes that stand for it."""
+        """Return a parsed value and its 32-byte encoding."""
         if depth > _MAX_DEPTH:
             raise Unreadable(f"typed data nested deeper than {_MAX_DEPTH} levels")
         if sizes:
-            if not isinstance(given, list) or sizes[-1] not in (None, len(given)):
+            if not isinstance(raw, list) or sizes[-1] not in (None, len(raw)):
                 raise Unreadable(f"typed data whose {name} is no such list")
-            self._say(depth, name, "" if given else "none")
+            self._say(depth, name, "" if raw else "none")
             entries = [
                 self._value(f"{position}", base, sizes[:-1], each, depth + 1)
-                for position, each in enumerate(given, start=1)
+                for position, each in enumerate(raw, start=1)
             ]
             return [value for value, _ in entries], _keccak(b"".join(word for _, word in entries))
         if base not in _ATOMS:
-            values, encoded = self.struct(base, given, depth, name)
+            values, encoded = self.struct(base, raw, depth, name)
             return values, _keccak(encoded)
-        found = _ATOMS[base](given)
-        if found is None:
+        result = _ATOMS[base](raw)
+        if result is None:
             raise Unreadable(f"typed data whose {name} is no {base}")
-        value, word = found
+        value, word = result
         self._say(depth, name, _shown(value))
         return value, word
 
@@ -213,72 +221,73 @@ class _Reader:
         self.lines.append(f"{'  ' * depth}{name}:{' ' * bool(value)}{value}")
 
 
-def _without_old_name(given: Value) -> Value:
-    """safe-eth-py says a Safe transaction's baseGas by its older name as well."""
-    if isinstance(given, dict) and "baseGas" in given and given.get("dataGas") == given["baseGas"]:
-        return {name: value for name, value in given.items() if name != "dataGas"}
-    return given
+def _without_old_name(raw: Value) -> Value:
+    """Remove `dataGas`, the old name under which safe-eth-py repeats a Safe transaction's `baseGas`."""
+    if isinstance(raw, dict) and "baseGas" in raw and raw.get("dataGas") == raw["baseGas"]:
+        return {name: value for name, value in raw.items() if name != "dataGas"}
+    return raw
 
 
 def _shown(value: Value) -> str:
-    """Of a text each character that a reader would not see, and each line break, by its number."""
+    """Format a value for display. Invisible characters and line breaks in strings are escaped."""
     if isinstance(value, bytes):
         return f"0x{value.hex()}"
     if isinstance(value, Address):
         return value
     return "".join(
-        each if is_visible(each) else each.encode("unicode_escape").decode()
-        for each in json.dumps(value, ensure_ascii=False)
+        character if is_visible(character) else character.encode("unicode_escape").decode()
+        for character in json.dumps(value, ensure_ascii=False)
     )
 
 
-# How a value of each type stands in JSON: what it is, and its 32 bytes; None for anything else.
+# Each of the following encoders converts a JSON value to the parsed value and its 32-byte encoding. It
+# returns None if the value does not have the type.
 
 _Found = tuple[Value, bytes] | None
 
 
 class Address(str):
-    """In full, with its checksum."""
+    """A full EVM address with its EIP-55 checksum."""
 
 
-def _integer(bits: int, signed: bool, given: Value) -> _Found:
-    """As number, decimal or hex."""
-    if isinstance(given, str) and _NUMBER.fullmatch(given):
-        given = int(given, 16 if given.startswith("0x") else 10)
+def _integer(bits: int, signed: bool, raw: Value) -> _Found:
+    """Encode an integer that is given as a JSON number, a decimal string or a hex string."""
+    if isinstance(raw, str) and _NUMBER.fullmatch(raw):
+        raw = int(raw, 16 if raw.startswith("0x") else 10)
     low, high = (-(2 ** (bits - 1)), 2 ** (bits - 1)) if signed else (0, 2**bits)
-    if type(given) is not int or not low <= given < high:
+    if type(raw) is not int or not low <= raw < high:
         return None
-    return given, (given % 2**256).to_bytes(_WORD)
+    return raw, (raw % 2**256).to_bytes(_WORD)
 
 
-def _hex(given: Value) -> bytes | None:
-    """With 0x before it: without, some programs take it for a text."""
-    whole = isinstance(given, str) and len(given) % 2 == 0 and _HEX.fullmatch(given)
-    return bytes.fromhex(given[2:]) if whole else None
+def _hex(raw: Value) -> bytes | None:
+    """Parse a hex string. The prefix 0x is required, because some wallets treat other strings as text."""
+    whole = isinstance(raw, str) and len(raw) % 2 == 0 and _HEX.fullmatch(raw)
+    return bytes.fromhex(raw[2:]) if whole else None
 
 
-def _fixed(size: int, given: Value) -> _Found:
-    data = _hex(given)
+def _fixed(size: int, raw: Value) -> _Found:
+    data = _hex(raw)
     return (data, data.ljust(_WORD, b"\0")) if data is not None and len(data) == size else None
 
 
-def _bytes(given: Value) -> _Found:
-    data = _hex(given)
+def _bytes(raw: Value) -> _Found:
+    data = _hex(raw)
     return None if data is None else (data, _keccak(data))
 
 
-def _address(given: Value) -> _Found:
-    data = _hex(given)
+def _address(raw: Value) -> _Found:
+    data = _hex(raw)
     return (Address(evm_address(data)), data.rjust(_WORD, b"\0")) if data and len(data) == 20 else None
 
 
-def _boolean(given: Value) -> _Found:
-    return (given, bytes(_WORD - 1) + bytes([given])) if isinstance(given, bool) else None
+def _boolean(raw: Value) -> _Found:
+    return (raw, bytes(_WORD - 1) + bytes([raw])) if isinstance(raw, bool) else None
 
 
-def _text(given: Value) -> _Found:
+def _text(raw: Value) -> _Found:
     try:
-        return (given, _keccak(given.encode())) if isinstance(given, str) else None
+        return (raw, _keccak(raw.encode())) if isinstance(raw, str) else None
     except UnicodeEncodeError:
         return None
 

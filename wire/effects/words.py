@@ -1,5 +1,8 @@
-"""Effects in words, the same everywhere: amounts and addresses in full, with the names that the vault's book
-has for them, and no text of others."""
+"""Descriptions of decoded effects for approvers, identical on the coordinator and on every node.
+
+Amounts and addresses appear in full, together with their names from the vault's address book. Untrusted text
+is never included.
+"""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -22,22 +25,22 @@ from wire.effects.effect import (
     Unknown,
 )
 
-# Of a summary; all of them stand beside their messages.
+# The maximum number of phrases in a summary. The full list of effects is shown beside the messages.
 MAX_SAID = 8
 
 
 def summary(messages: Iterable[Iterable[Effect]], book: Book = EMPTY) -> str:
-    """What they all do, in one sentence: first what nobody can tell, last the fees."""
-    speaker = _Speaker(book)
-    said = Counter(map(speaker.phrase, sorted(chain.from_iterable(messages), key=speaker.rank)))
-    phrases = [f"{phrase} ({number} times)" if number > 1 else phrase for phrase, number in said.items()]
+    """Return one sentence for the effects of all messages, with undecoded effects first and fees last."""
+    formatter = _Speaker(book)
+    counts = Counter(map(formatter.phrase, sorted(chain.from_iterable(messages), key=formatter.rank)))
+    phrases = [f"{phrase} ({count} times)" if count > 1 else phrase for phrase, count in counts.items()]
     if len(phrases) > MAX_SAID:
         phrases[MAX_SAID:] = [f"and {len(phrases) - MAX_SAID} MORE THINGS, listed beside the messages"]
     return _sentence("; ".join(phrases))
 
 
 def sentence(effect: Effect, book: Book = EMPTY) -> str:
-    """One effect."""
+    """Return one sentence that describes a single effect."""
     return _sentence(_Speaker(book).phrase(effect))
 
 
@@ -46,22 +49,24 @@ def _sentence(phrase: str) -> str:
 
 
 def is_clear(effect: Effect) -> bool:
-    """Return whether rules and notifications can judge the effect. Undecoded effects and changes of a Safe's
-    owners need a person at the node."""
+    """Return whether rules and notifications can evaluate the effect.
+
+    Undecoded effects and changes of a Safe's owners need a person at the node.
+    """
     return not isinstance(effect, Unknown | Call | OwnerChange)
 
 
 def cautions(effects: Iterable[Effect]) -> list[str]:
     """Return the warnings that go with these effects."""
-    kinds, found = set(map(type, effects)), []
+    kinds, warnings = set(map(type, effects)), []
     if OwnerChange in kinds:
-        found.append(
+        warnings.append(
             "THIS CHANGES WHO CONTROLS A SAFE. The owners can take everything in it: check each address and"
             " the threshold over another channel before you approve."
         )
     if kinds & {Unknown, Call}:
-        found.append("Nobody here can tell all that this does. If you cannot either, reject it (R34).")
-    return found
+        warnings.append("Nobody here can tell all that this does. If you cannot either, reject it (R34).")
+    return warnings
 
 
 def _by(deadline: int | None) -> str:
@@ -69,7 +74,10 @@ def _by(deadline: int | None) -> str:
 
 
 def _moment(seconds: int) -> str:
-    """Of Unix time; years begin in March here, so that the leap day is the last (Richards' algorithm)."""
+    """Format Unix seconds as a UTC date and time.
+
+    The calculation starts each year in March, so that the leap day comes last (Richards' algorithm).
+    """
     days, rest = divmod(seconds, 86400)
     eras, day_of_era = divmod(days + 719468, 146097)
     year = (day_of_era - day_of_era // 1460 + day_of_era // 36524 - day_of_era // 146096) // 365
@@ -96,11 +104,12 @@ def _unnamed_safes(effect: Effect) -> list[tuple[str, str]]:
 
 @dataclass(frozen=True)
 class _Speaker:
-    """book: of the vault whose key signs."""
+    """A formatter for effects, which takes names from the address book of the signing vault."""
 
     book: Book
 
     def rank(self, effect: Effect) -> int:
+        """Return the effect's sort key in a summary. Dangerous effects come first, and fees last."""
         # Many harmless unknown calls must not push these out of a summary.
         if isinstance(effect, OwnerChange) or (isinstance(effect, Unknown) and effect.forbidden):
             return -1
@@ -109,6 +118,7 @@ class _Speaker:
         return 2 if isinstance(effect, Pay) and effect.to == NETWORK else 1
 
     def phrase(self, effect: Effect) -> str:
+        """Return the phrase for an effect, including the Safes through which it happens."""
         safes = ", ".join(f"Safe {self._name(where, each)}" for where, each in _unnamed_safes(effect))
         return f"through {safes}, {self._phrase(effect)}" if safes else self._phrase(effect)
 
@@ -117,19 +127,19 @@ class _Speaker:
             case Pay(asset, amount, to, payer) if to == NETWORK:
                 return f"fee at most {self._amount(asset, amount)}{self._from(asset, payer)}"
             case Pay(asset, amount, to, payer, deadline):
-                what, whom = self._amount(asset, amount), self._name(asset.chain, to, asset.contract)
+                what, counterparty = self._amount(asset, amount), self._name(asset.chain, to, asset.contract)
                 where = f"{chains.spoken(asset.chain)}{self._from(asset, payer)}"
                 if effect.rent:
-                    return f"pay at most {what} to {whom} on {where}, as rent for its token account"
-                return f"pay {what} to {whom} on {where}{_by(deadline)}"
+                    return f"pay at most {what} to {counterparty} on {where}, as rent for its token account"
+                return f"pay {what} to {counterparty} on {where}{_by(deadline)}"
             case Allow(asset, amount, spender, more, owner, until, deadline):
-                what, whom = (
+                what, counterparty = (
                     f"{'another ' * more}{self._amount(asset, amount)}",
                     self._name(asset.chain, spender),
                 )
                 where = f"{chains.spoken(asset.chain)}{self._from(asset, owner)}"
                 long = "at any time" if until is None else f"until {_moment(until)}"
-                return f"let {whom} take {what} on {where}, {long}{_by(deadline)}"
+                return f"let {counterparty} take {what} on {where}, {long}{_by(deadline)}"
             case Call(where, contract, selector, caller):
                 by = f" by {self._name(where, caller)}" if caller else ""
                 what = f"{self._name(where, contract)} on {chains.spoken(where)}{by} (0x{selector})"
@@ -146,24 +156,30 @@ class _Speaker:
                 return f"do what nobody here can tell: {why}"
 
     def _is_trap(self, effect: Effect) -> bool:
-        whom = effect.to if isinstance(effect, Pay) else effect.spender if isinstance(effect, Allow) else ""
-        return self.book.alike(whom) is not None
+        """Return whether the recipient or spender only looks like an entry of the address book."""
+        counterparty = (
+            effect.to if isinstance(effect, Pay) else effect.spender if isinstance(effect, Allow) else ""
+        )
+        return self.book.alike(counterparty) is not None
 
     def _name(self, chain: str, address: str, token: str = "") -> str:
-        """In full, however well it is known. token: the contract of what is paid."""
-        if payee := self.book.payee(chain, address, token):
-            return f"{payee.name} ({address})"
-        if alike := self.book.alike(address):
-            return f"{address} (MIND: this only looks like {alike.name}, which is {alike.address})"
+        """Return the full address, with its name or a lookalike warning if the address book has either.
+
+        `token` is the contract of the token that is paid.
+        """
+        if recipient := self.book.payee(chain, address, token):
+            return f"{recipient.name} ({address})"
+        if lookalike := self.book.alike(address):
+            return f"{address} (MIND: this only looks like {lookalike.name}, which is {lookalike.address})"
         return address
 
     def _from(self, asset: Asset, account: str) -> str:
         return f" from {self._name(asset.chain, account)}" if account else ""
 
     def _amount(self, asset: Asset, amount: int | None) -> str:
-        """Exactly."""
-        if known := self.book.money(asset):
-            symbol, decimals = known
+        """Format an amount of an asset exactly, without rounding."""
+        if symbol_and_decimals := self.book.money(asset):
+            symbol, decimals = symbol_and_decimals
             if amount is None or amount == UNLIMITED:
                 return f"any amount of {symbol}"
             return f"{decimal(amount, decimals)} {symbol}"
