@@ -1,4 +1,4 @@
-"""The audit log in the admin."""
+"""Django admin tables for the audit log, its checkpoints and their witnesses."""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -19,16 +19,17 @@ class AuditRowAdmin(ReadOnlyAdmin):
     fields = ("sequence", "at", "who", "act", "what", "organisation_id", "detail", "previous_hash", "hash")
     list_filter = ("act",)
     ordering = ("-sequence",)
-    # Counting a log of any age would cost more than showing a page of it.
+    # Counting all rows of a long log would cost more than showing one page of it.
     show_full_result_count = False
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
+        """Show the list, looking up the display names of all actors and subjects on the page together."""
         response = super().changelist_view(request, extra_context)
         if isinstance(response, TemplateResponse) and response.context_data and "cl" in response.context_data:
             rows = response.context_data["cl"].result_list
-            found = names.of(label for row in rows for label in (row.actor, row.subject))
+            names_by_label = names.of(label for row in rows for label in (row.actor, row.subject))
             for row in rows:
-                row.names = found
+                row.names = names_by_label
         return response
 
     @admin.display(description="time", ordering="sequence")
@@ -48,8 +49,9 @@ class AuditRowAdmin(ReadOnlyAdmin):
 
 
 def _named(row: Any, label: str) -> str:
-    known = row.names if hasattr(row, "names") else names.of([label])
-    return f"{known[label]} ({label})" if label in known else label
+    """Return "name (label)" for an actor or subject, or only the label if it has no display name."""
+    names_by_label = row.names if hasattr(row, "names") else names.of([label])
+    return f"{names_by_label[label]} ({label})" if label in names_by_label else label
 
 
 @admin.register(AuditCheckpoint)

@@ -1,4 +1,4 @@
-"""What the log lines of the work in hand are about: ids only, so that nothing secret can stand here."""
+"""Context ids that are added to every log line. Only ids belong here, so that no secret can be logged."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -8,14 +8,17 @@ _fields: ContextVar[Mapping[str, str] | None] = ContextVar("fields of the log li
 
 
 def fields() -> dict[str, str]:
-    """The ids that belong to a line written now."""
+    """Return the ids for a log line that is written in the current context."""
     return dict(_fields.get() or {})
 
 
 @contextmanager
 def about(**ids: str) -> Iterator[None]:
-    """Put these ids on every line written inside, beside those from outside: request_id, node_id,
-    tss_request_id, ceremony_id. Threads and tasks begun inside inherit them."""
+    """Add `ids` to every log line written inside the block, in addition to those of enclosing blocks.
+
+    The usual keys are request_id, node_id, tss_request_id and ceremony_id. Threads and tasks that are started
+    inside the block inherit them with the context.
+    """
     token = _fields.set({**fields(), **ids})
     try:
         yield

@@ -1,4 +1,4 @@
-"""Figures of the audit log for Prometheus."""
+"""Prometheus metrics of the audit log."""
 
 from collections.abc import Iterator
 
@@ -10,10 +10,12 @@ from wire.checkpoint import SEEN
 
 
 def collect() -> Iterator[Metric]:
-    """Length of the chain, its newest checkpoint and countersignature, alarms of nodes."""
+    """Yield metrics for the log's length, its latest checkpoint and countersignature, and nodes' alarms."""
     newest = AuditCheckpoint.objects.order_by("-sequence").first()
-    words = CheckpointWitness.objects.all()
-    seen = words.filter(verdict=SEEN).order_by("-sequence").values_list("sequence", flat=True).first()
+    witnesses = CheckpointWitness.objects.all()
+    countersigned = (
+        witnesses.filter(verdict=SEEN).order_by("-sequence").values_list("sequence", flat=True).first()
+    )
     yield GaugeMetricFamily("quorate_audit_rows", "Rows of the audit log.", head()[0])
     yield GaugeMetricFamily(
         "quorate_audit_checkpoint_rows", "Rows up to the newest checkpoint.", newest.sequence if newest else 0
@@ -25,7 +27,9 @@ def collect() -> Iterator[Metric]:
             newest.made_at.timestamp(),
         )
     yield GaugeMetricFamily(
-        "quorate_audit_countersigned_rows", "Rows up to the newest checkpoint that a node signed.", seen or 0
+        "quorate_audit_countersigned_rows",
+        "Rows up to the newest checkpoint that a node signed.",
+        countersigned or 0,
     )
-    alarms = words.exclude(verdict=SEEN).count()
+    alarms = witnesses.exclude(verdict=SEEN).count()
     yield GaugeMetricFamily("quorate_audit_alarms", "Nodes' alarms about the log.", alarms)

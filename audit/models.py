@@ -1,4 +1,4 @@
-"""The audit log: one hash chain over every security-relevant act of the coordinator, and its checkpoints."""
+"""Models of the audit log, a hash chain of all security-relevant events on the coordinator."""
 
 from typing import ClassVar
 
@@ -7,18 +7,20 @@ from django.utils import timezone
 
 
 class AuditRow(models.Model):
-    """An act; `hash` covers the row and `previous_hash`, so an edit, insertion or deletion breaks the chain.
+    """One audit event. `act` is the type of the event.
 
-    Written by audit.services.record only, in the transaction of the act: if the row fails, the act fails.
+    `hash` covers the row and `previous_hash`, so any edit, insertion or deletion breaks the chain. Only
+    `audit.services.record` writes rows, in the same transaction as the audited action. If the row cannot be
+    written, the action fails.
     """
 
     sequence = models.PositiveBigIntegerField(primary_key=True)
-    time = models.BigIntegerField()  # Unix milliseconds
+    time = models.BigIntegerField()  # Unix milliseconds.
     organisation_id = models.CharField(max_length=36, blank=True, db_index=True)
     actor = models.CharField(max_length=120)
     act = models.CharField(max_length=64)
     subject = models.CharField(max_length=120)
-    detail = models.TextField()  # canonical JSON, no secrets
+    detail = models.TextField()  # Canonical JSON without secrets.
     previous_hash = models.CharField(max_length=64)
     hash = models.CharField(max_length=64, unique=True)
 
@@ -30,7 +32,7 @@ class AuditRow(models.Model):
 
 
 class AuditCheckpoint(models.Model):
-    """The coordinator's signature over the log up to row `sequence`, in its wire form (wire.checkpoint)."""
+    """The coordinator's signature over the log up to row `sequence`, in the format of `wire.checkpoint`."""
 
     sequence = models.PositiveBigIntegerField(primary_key=True)
     signed = models.JSONField()
@@ -41,7 +43,7 @@ class AuditCheckpoint(models.Model):
 
 
 class CheckpointWitness(models.Model):
-    """A node's signed word about the checkpoint of row `sequence`: a countersignature, or an alarm."""
+    """A node's signed statement about the checkpoint at row `sequence`: a countersignature or an alarm."""
 
     sequence = models.PositiveBigIntegerField()
     node_id = models.CharField(max_length=64)

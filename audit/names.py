@@ -1,4 +1,4 @@
-"""What people call those whom the log names, as in `member:<id>`: the apps that have the rows say which."""
+"""Display names for the actor and subject labels of the audit log, such as `member:<id>`."""
 
 from collections import defaultdict
 from collections.abc import Iterable
@@ -6,22 +6,22 @@ from collections.abc import Iterable
 from django.core.exceptions import ValidationError
 from django.db.models import Model
 
-# Kind -> the model whose rows it names; their text is the name.
+# Maps a label's prefix to its model, whose `str()` is the display name. Each app registers its own models.
 MODELS: dict[str, type[Model]] = {}
 
 
 def of(labels: Iterable[str]) -> dict[str, str]:
-    """Label -> name, of those that still are there; one query a kind."""
+    """Return the display name of each label whose row still exists, with one query per model."""
     ids: dict[str, set[str]] = defaultdict(set)
     for label in labels:
         kind, _, key = label.partition(":")
         if kind in MODELS and key:
             ids[kind].add(key)
-    names: dict[str, str] = {}
+    result: dict[str, str] = {}
     for kind, keys in ids.items():
         try:
             rows = MODELS[kind]._base_manager.in_bulk(list(keys))
         except (ValidationError, ValueError):
-            continue  # somebody edited the log: `audit verify` says so
-        names |= {f"{kind}:{key}": str(row) for key, row in rows.items()}
-    return names
+            continue  # An invalid id means that the log was edited, which `audit verify` reports.
+        result |= {f"{kind}:{key}": str(row) for key, row in rows.items()}
+    return result

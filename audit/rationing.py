@@ -1,4 +1,4 @@
-"""Denials that anybody could provoke without end: one audit row a minute for each cause, in each process."""
+"""A rate limit on audit rows for denials that anybody can trigger: one row a minute per cause and process."""
 
 import threading
 import time
@@ -12,12 +12,15 @@ _last: dict[Hashable, tuple[float, Hashable]] = {}
 
 
 def due(cause: Hashable, state: Hashable = None) -> bool:
-    """Whether a row for `cause` is to be written now: after a minute, or when its `state` is another."""
+    """Return whether an audit row for `cause` should be written now, and if so remember that it was.
+
+    A row is allowed if none was written in the last minute, or if `state` has changed since the last row.
+    """
     now = time.monotonic()
     with _lock:
         if cause in _last:
-            written, known = _last[cause]
-            if state == known and now - written < _QUIET_S:
+            recorded_at, previous_state = _last[cause]
+            if state == previous_state and now - recorded_at < _QUIET_S:
                 return False
         if len(_last) >= _MAX_KNOWN:
             _last.clear()
@@ -26,6 +29,6 @@ def due(cause: Hashable, state: Hashable = None) -> bool:
 
 
 def forget() -> None:
-    """Begin anew; for tests, which share a process."""
+    """Clear the throttle. Tests need this because they share a process."""
     with _lock:
         _last.clear()

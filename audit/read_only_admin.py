@@ -1,4 +1,4 @@
-"""The admin shows, services change: no page here writes a row."""
+"""The base class for read-only Django admin tables. Only services change rows; the admin never does."""
 
 import unicodedata
 from typing import TYPE_CHECKING, Any
@@ -10,24 +10,28 @@ from django.http.response import HttpResponseBase
 from django.template.response import SimpleTemplateResponse
 
 if TYPE_CHECKING:
-    # Generic in the stubs only.
+    # ModelAdmin is generic only in the type stubs.
     _ModelAdmin = admin.ModelAdmin[Any]
 else:
     _ModelAdmin = admin.ModelAdmin
 
 
 def _readable(response: HttpResponseBase) -> HttpResponseBase:
-    """Tables show users' text as it is stored; what nobody sees in it could turn the rest of a line round."""
+    """Make invisible Unicode characters in an admin page visible once the page is rendered.
+
+    The tables show users' text as it is stored, and an invisible character could reverse the rest of a line.
+    """
     if isinstance(response, SimpleTemplateResponse):
         response.add_post_render_callback(_name_the_invisible)
     return response
 
 
 def _name_the_invisible(response: SimpleTemplateResponse) -> None:
+    """Replace each Unicode format character in the response with its code point, such as [U+202E]."""
     text = response.content.decode()
-    hidden = {each for each in set(text) if unicodedata.category(each) == "Cf"}
+    hidden = {character for character in set(text) if unicodedata.category(character) == "Cf"}
     if hidden:
-        names = {ord(each): f"[U+{ord(each):04X}]" for each in hidden}
+        names = {ord(character): f"[U+{ord(character):04X}]" for character in hidden}
         response.content = text.translate(names).encode()
 
 
@@ -35,7 +39,7 @@ _NEWEST = 5000
 
 
 class NewestValues(admin.AllValuesFieldListFilter):
-    """Offers the values of the newest rows: to find those of all, each page would read the whole table."""
+    """A list filter that offers only the values of the newest rows, to avoid a full table scan."""
 
     def __init__(
         self, field: Any, request: Any, params: Any, model: Any, model_admin: Any, field_path: str
@@ -50,26 +54,26 @@ admin.FieldListFilter.register(
     lambda field: isinstance(field, CharField) and not field.choices, NewestValues, take_priority=True
 )
 
-# vaults.models.Role.ADMIN: that app lies above this one.
+# The value of `vaults.models.Role.ADMIN`. It cannot be imported, because that app depends on this one.
 _ADMIN = "admin"
 _KEPT = "quorate_administers"
 
 
 def administered(request: HttpRequest) -> list[Any]:
-    """Ids of the organisations that the user administers now; read once a request."""
+    """Return the ids of the organisations that the user administers. The result is cached on the request."""
     if not hasattr(request, _KEPT):
         memberships: Any = getattr(request.user, "memberships", None) if request.user.is_active else None
-        own = [] if memberships is None else memberships.filter(role=_ADMIN)
-        setattr(request, _KEPT, [membership.organisation_id for membership in own])
-    found: list[Any] = getattr(request, _KEPT)
-    return found
+        admin_memberships = [] if memberships is None else memberships.filter(role=_ADMIN)
+        setattr(request, _KEPT, [membership.organisation_id for membership in admin_memberships])
+    organisation_ids: list[Any] = getattr(request, _KEPT)
+    return organisation_ids
 
 
 class ReadOnlyAdmin(_ModelAdmin):
-    """A model that can be looked at only.
+    """A model admin that allows viewing but no changes.
 
-    A site administrator sees every row; who administers organisations sees theirs, found by
-    `organisation_path`, and nothing of a model without one.
+    A superuser sees every row. An organisation's administrator sees that organisation's rows, which are found
+    through the lookup `organisation_path`, and sees nothing of a model without such a path.
     """
 
     organisation_path = ""
@@ -92,10 +96,10 @@ class ReadOnlyAdmin(_ModelAdmin):
         return bool(self.organisation_path and administered(request))
 
     def lookup_allowed(self, lookup: str, value: str, request: HttpRequest | None = None) -> bool:
-        """By the filters beside the table, and by nothing else.
+        """Allow only the lookups that the table's own list filters use.
 
-        The framework lets every column of a table be asked for by a pattern, those that it does not show too:
-        so a secret can be read letter by letter.
+        By default Django accepts pattern lookups on every column, including hidden ones, which would let a
+        user read a secret one character at a time.
         """
         return any(lookup in (str(each), f"{each}__exact", f"{each}__isnull") for each in self.list_filter)
 
@@ -112,7 +116,7 @@ class ReadOnlyAdmin(_ModelAdmin):
         return _readable(super().changeform_view(request, object_id, form_url, extra_context))
 
     def get_list_select_related(self, request: HttpRequest) -> list[str]:
-        """What a table shows of other tables is read with it."""
+        """Return the foreign keys that the table displays, so that they are loaded in the same query."""
         return [
             each.name for each in self.opts.fields if each.remote_field and each.name in self.list_display
         ]
@@ -127,5 +131,5 @@ class ReadOnlyAdmin(_ModelAdmin):
         return rows.filter(**{f"{self.organisation_path}__in": ids})
 
     def organisation_keys(self, ids: list[Any]) -> list[Any]:
-        """The ids in the type of the column that `organisation_path` names."""
+        """Convert organisation ids to the type of the column that `organisation_path` refers to."""
         return ids

@@ -1,4 +1,4 @@
-"""Reading the audit log, a page at a time however long it is."""
+"""Queries and verification of the audit log. Rows are read in pages, so the log can have any length."""
 
 from collections.abc import Collection, Iterable, Iterator
 from heapq import merge
@@ -17,13 +17,13 @@ _FIELDS = tuple(Entry.__dataclass_fields__)
 
 
 def entry_of(row: AuditRow) -> Entry:
-    """The row as the chain sees it."""
+    """Convert a database row to a hash chain entry."""
     return Entry(*(getattr(row, name) for name in _FIELDS))
 
 
 def entries(after: int = -1) -> Iterator[Entry]:
-    """Every row behind `after`, by sequence."""
-    # Page by page and not by a cursor: one statement over millions of rows would meet its time limit.
+    """Yield every row whose sequence is greater than `after`, in order."""
+    # Read in pages instead of with a cursor, because one statement over millions of rows would time out.
     while page := list(
         AuditRow.objects.filter(sequence__gt=after).order_by("sequence").values_list(*_FIELDS)[:_PAGE]
     ):
@@ -33,17 +33,19 @@ def entries(after: int = -1) -> Iterator[Entry]:
 
 
 def head() -> tuple[int, str]:
-    """Sequence and hash of the last row; (0, GENESIS) of an empty log."""
+    """Return the sequence and hash of the last row, or (0, GENESIS) if the log is empty."""
     row = AuditRow.objects.order_by("-sequence").first()
     return (row.sequence, row.hash) if row else (0, GENESIS)
 
 
 def checked(extra: Iterable[Checkpoint] = (), *, keys: Collection[bytes] = ()) -> tuple[int, str]:
-    """Check the chain against every stored checkpoint, every countersigned one, and `extra`; its last row.
+    """Verify the whole log against all stored and countersigned checkpoints, and against `extra`.
 
-    keys: those that may have signed, 32 bytes each; none: any. Raises BrokenChain.
+    Return the sequence and hash of the last row. `keys` are the 32-byte public keys that may have signed
+    stored checkpoints; if it is empty, any key is accepted. Raises BrokenChain.
     """
-    # Up to the newest that there is now: a later one may cover rows that are written while the walk reads.
+    # Use only the checkpoints that exist now. A later checkpoint could cover rows that are written while the
+    # verification is reading.
     tables = (AuditCheckpoint.objects.all(), CheckpointWitness.objects.filter(verdict=SEEN))
     newest = max(rows.aggregate(n=Max("sequence"))["n"] or 0 for rows in tables)
     stored = (_checkpoints(rows.filter(sequence__lte=newest), keys) for rows in tables)
@@ -52,25 +54,27 @@ def checked(extra: Iterable[Checkpoint] = (), *, keys: Collection[bytes] = ()) -
 
 
 def verify() -> int | None:
-    """The sequence of the first row that does not fit the chain and its checkpoints, or None if all fit."""
+    """Return the sequence of the first row that breaks the chain or a checkpoint, or None if the log is
+    intact.
+    """
     try:
         checked()
-    except BrokenChain as broken:
-        return broken.sequence
+    except BrokenChain as error:
+        return error.sequence
     return None
 
 
 def newest_checkpoint() -> Checkpoint | None:
-    """The one that covers most rows."""
+    """Return the checkpoint with the highest sequence, or None if there is none."""
     row = AuditCheckpoint.objects.order_by("-sequence").first()
     return Checkpoint.from_json(row.signed) if row else None
 
 
 def extension(seen: int) -> tuple[Checkpoint, list[bytes]] | None:
-    """What somebody who has the checkpoint of row `seen` is shown next, with the digests between the two.
+    """Return the next checkpoint to send to a node, and the row digests that link it to the node's last one.
 
-    seen: 0 for a node that has none. At most MAX_LINKS rows on, so who is far behind walks. None when
-    there is no checkpoint.
+    `seen` is the sequence of the node's last checkpoint, or 0 if it has none. The result advances by at most
+    MAX_LINKS rows, so a node that is far behind catches up in steps. Return None if there is no checkpoint.
     """
     newest = newest_checkpoint()
     if newest is None or not seen or newest.sequence <= seen:
@@ -80,7 +84,7 @@ def extension(seen: int) -> tuple[Checkpoint, list[bytes]] | None:
         .order_by("-sequence")
         .first()
     )
-    # No checkpoint of ours is that near: `seen` is none of ours, or one was removed.
+    # If no checkpoint is that close, `seen` is not one of our checkpoints, or a checkpoint was deleted.
     target = Checkpoint.from_json(row.signed) if row else newest
     rows = AuditRow.objects.filter(sequence__gt=seen, sequence__lte=target.sequence).order_by("sequence")
     digests = [content_digest(Entry(*fields)) for fields in rows.values_list(*_FIELDS)[:MAX_LINKS]]
@@ -88,8 +92,9 @@ def extension(seen: int) -> tuple[Checkpoint, list[bytes]] | None:
 
 
 def _checkpoints(rows: QuerySet[Any], keys: Collection[bytes]) -> Iterator[Checkpoint]:
-    rest = rows
-    while page := list(rest.order_by("sequence", "pk").values_list("sequence", "pk", "signed")[:_PAGE]):
+    """Yield the validated checkpoints that are stored in `rows`, ordered by sequence. Raises BrokenChain."""
+    remaining = rows
+    while page := list(remaining.order_by("sequence", "pk").values_list("sequence", "pk", "signed")[:_PAGE]):
         for sequence, _, signed in page:
             try:
                 checkpoint = Checkpoint.from_json(signed.get("checkpoint", signed))
@@ -101,4 +106,4 @@ def _checkpoints(rows: QuerySet[Any], keys: Collection[bytes]) -> Iterator[Check
                 )
             yield checkpoint
         last, key, _ = page[-1]
-        rest = rows.filter(sequence__gte=last).exclude(sequence=last, pk__lte=key)
+        remaining = rows.filter(sequence__gte=last).exclude(sequence=last, pk__lte=key)

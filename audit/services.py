@@ -1,4 +1,4 @@
-"""Appending to the audit log, and signing checkpoints of it."""
+"""Services that append to the audit log, sign checkpoints and store the nodes' countersignatures."""
 
 import time
 from collections.abc import Mapping
@@ -33,7 +33,7 @@ __all__ = [
 ]
 
 _MAX_NAME = 120
-# Any number that nothing else in the database locks: "audit" in ASCII.
+# The id of the advisory lock: "audit" in ASCII. Any number that nothing else locks would do.
 _CHAIN_LOCK = int.from_bytes(b"audit")
 _WORDS_KEPT = timedelta(days=1)
 MAX_ALARMS = 100
@@ -43,10 +43,10 @@ _HEAD = Prepared(lambda: AuditRow.objects.order_by("-sequence").values_list("seq
 def record(
     *, actor: str, act: str, subject: str, detail: Mapping[str, Any], organisation_id: str = ""
 ) -> None:
-    """Append an act to the chain, in the caller's transaction: if this fails, the act fails.
+    """Append an event to the audit log in the caller's transaction, so that the action fails if this fails.
 
-    Call it last, or in a block of runtime.together: from here to the commit every other writer of the chain
-    waits. detail: JSON without secrets.
+    Call this last, or inside a block that batches writes, because all other writers of the log wait from here
+    until the commit. `act` is the type of the event. `detail` must be JSON without secrets.
     """
     row = new(
         AuditRow,
@@ -61,7 +61,8 @@ def record(
 
 
 def _append(rows: list[AuditRow]) -> Writing:
-    # SQLite has one writer at a time anyway.
+    """Lock the chain, give each row its sequence number and hashes, and insert the rows."""
+    # SQLite needs no lock, because it allows only one writer at a time.
     queue = [Statement("SELECT pg_advisory_xact_lock(%s)", [_CHAIN_LOCK])]
     *_, head = yield [*(queue if connection.vendor == "postgresql" else ()), _HEAD.on()]
     sequence, previous_hash = next(iter(head), (0, GENESIS))
@@ -72,53 +73,55 @@ def _append(rows: list[AuditRow]) -> Writing:
     behind(insertion(rows))
 
 
-# Last, for whoever waits for the chain may hold rows that others need before they take their place in it.
+# Audit rows are written last. A transaction that waits for the chain may hold row locks that other
+# transactions need before they can append.
 _ROWS = Kind(_append, place=3, atomic=True)
 
 
 def probe() -> None:
-    """Write a row and take it back: raises DatabaseError where an act could not be recorded now.
+    """Check that the audit log is writable by inserting a row and rolling back. Raises DatabaseError.
 
-    Its number is none of the chain's, so no writer waits for it.
+    The row has sequence 0, which is outside the chain, so the probe blocks no other writer.
     """
-    nothing = Entry(0, 0, "", "system:probe", "probe", "", "{}", GENESIS, "")
+    probe_entry = Entry(0, 0, "", "system:probe", "probe", "", "{}", GENESIS, "")
     with transaction.atomic():
-        AuditRow(**(vars(nothing) | {"hash": entry_hash(nothing)})).save(force_insert=True)
+        AuditRow(**(vars(probe_entry) | {"hash": entry_hash(probe_entry)})).save(force_insert=True)
         transaction.set_rollback(True)
 
 
 def checkpoint() -> Checkpoint | None:
-    """Sign the log's last row with the site's response key, and one at least every MAX_LINKS rows before it.
+    """Sign checkpoints for all new rows, and return the latest checkpoint, or None if the log is empty.
 
-    Returns the newest checkpoint, None of an empty log; makes one only where there are new rows. Raises
-    BrokenChain: rows that do not follow the checkpoint before them are not signed.
+    The last row and at least one row in every MAX_LINKS are signed with the response signing key. Raises
+    BrokenChain instead of signing rows that do not follow from the previous checkpoint.
     """
     newest = newest_checkpoint()
-    at = (newest.sequence, newest.row_hash.hex()) if newest else (0, GENESIS)
-    full = True
-    while full and (rows := list(islice(entries(after=at[0]), MAX_LINKS))):
-        at = walk(rows, start=at)
-        newest = _sign(*at)
-        full = len(rows) == MAX_LINKS
+    position = (newest.sequence, newest.row_hash.hex()) if newest else (0, GENESIS)
+    more_rows = True
+    while more_rows and (rows := list(islice(entries(after=position[0]), MAX_LINKS))):
+        position = walk(rows, start=position)
+        newest = _sign(*position)
+        more_rows = len(rows) == MAX_LINKS
     return newest
 
 
 def witnessed(witness: Witness) -> bool:
-    """Keep a node's word, whose signature the caller has checked; False when it is known.
+    """Store a node's countersignature or alarm. The caller must have verified its signature.
 
-    An alarm is an act of its own; of one node, which may be lying, a number of them.
+    An alarm also gets its own audit row. A node may be lying, so at most MAX_ALARMS alarms are stored per
+    node. Return False for a duplicate and for an alarm over this limit.
     """
     alarms = CheckpointWitness.objects.filter(node_id=witness.node_id).exclude(verdict=SEEN)
     if witness.verdict != SEEN and alarms.count() >= MAX_ALARMS:
         return False
     with transaction.atomic():
-        _, made = CheckpointWitness.objects.get_or_create(
+        _, created = CheckpointWitness.objects.get_or_create(
             node_id=witness.node_id,
             sequence=witness.checkpoint.sequence,
             verdict=witness.verdict,
             defaults={"signed": witness.to_json()},
         )
-        if made and witness.verdict != SEEN:
+        if created and witness.verdict != SEEN:
             earlier = witness.earlier.sequence if witness.earlier else 0
             record(
                 actor=f"node:{witness.node_id}",
@@ -126,23 +129,24 @@ def witnessed(witness: Witness) -> bool:
                 subject=f"checkpoint:{witness.checkpoint.sequence}",
                 detail={"verdict": witness.verdict, "earlier": earlier},
             )
-    return made
+    return created
 
 
 def forget_old_words() -> None:
-    """Delete countersignatures older than a day, but each node's newest, which covers all before it."""
-    seen = CheckpointWitness.objects.filter(verdict=SEEN)
-    newest = seen.filter(node_id=OuterRef("node_id")).order_by("-sequence").values("pk")[:1]
-    old = seen.filter(received_at__lt=timezone.now() - _WORDS_KEPT)
+    """Delete countersignatures older than a day, except each node's latest, which covers the earlier ones."""
+    countersignatures = CheckpointWitness.objects.filter(verdict=SEEN)
+    newest = countersignatures.filter(node_id=OuterRef("node_id")).order_by("-sequence").values("pk")[:1]
+    old = countersignatures.filter(received_at__lt=timezone.now() - _WORDS_KEPT)
     old.exclude(pk=Subquery(newest)).delete()
 
 
 def signing_key() -> SigningKey:
-    """The site's response key, which signs checkpoints too, under a tag of their own."""
+    """Return the coordinator's response signing key, which also signs checkpoints under a separate tag."""
     return SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
 
 
 def _sign(sequence: int, row_hash: str) -> Checkpoint:
+    """Sign and store the checkpoint for one row, and return the stored checkpoint."""
     key = signing_key()
     signed = Checkpoint(
         sequence=sequence,
@@ -150,11 +154,11 @@ def _sign(sequence: int, row_hash: str) -> Checkpoint:
         time=time.time_ns() // 1_000_000,
         key=bytes(key.verify_key),
     ).signed_by(lambda message: key.sign(message).signature)
-    # Two processes may do this at once: the first one's stands.
+    # If two processes sign the same row concurrently, the first checkpoint wins.
     row, _ = AuditCheckpoint.objects.get_or_create(sequence=sequence, defaults={"signed": signed.to_json()})
     return Checkpoint.from_json(row.signed)
 
 
 def row_hash(row: AuditRow) -> str:
-    """Hash of a row and its predecessor's hash, hex."""
+    """Compute the hash (hex) of a row, which includes the previous row's hash."""
     return entry_hash(entry_of(row))

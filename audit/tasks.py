@@ -7,11 +7,11 @@ from audit import services
 
 @shared_task(name="audit.tasks.checkpoint")
 def checkpoint() -> None:
-    """Sign what was written since the last checkpoint."""
+    """Sign a checkpoint over the rows that were written since the last one."""
     services.checkpoint()
 
 
 @shared_task(name="audit.tasks.prune")
 def prune() -> None:
-    """Delete countersignatures that later ones have made superfluous."""
+    """Delete old countersignatures that newer ones have superseded."""
     services.forget_old_words()

@@ -1,4 +1,4 @@
-"""Events, endpoints and deliveries in the admin; what changes them are services."""
+"""Django admin tables for webhook events, endpoints and deliveries. All changes go through services."""
 
 from django.contrib import admin, messages
 from django.db.models import QuerySet

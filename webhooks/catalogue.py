@@ -1,4 +1,4 @@
-"""Every type of event, and what it says: for GET /v2/webhooks/events/definitions."""
+"""All webhook event types with their descriptions, as listed by GET /v2/webhooks/events/definitions."""
 
 COMPATIBLE = {
     "wallets.mpc.tss_request.created": "A TSS request was created.",

@@ -1,7 +1,8 @@
-"""The threads of this process that serve endpoints: as many endpoints at once as there are threads.
+"""The thread pool that delivers webhooks in this process. Each thread serves one endpoint at a time.
 
-A Celery task only hands an endpoint over, so that a slow receiver never holds up a worker's other tasks. What
-waits here is lost with the process and harmless: the rows say what is due, and the sweeper rings again.
+A Celery task only passes an endpoint to this pool, so a slow receiver never delays the worker's other tasks.
+The queue is lost if the process dies. That is harmless, because the database records what is due and the
+sweeper dispatches it again.
 """
 
 import logging
@@ -18,6 +19,8 @@ logger = logging.getLogger(__name__)
 
 
 class _Rung(Enum):
+    """Whether an endpoint needs one delivery run, or was dispatched again and needs another run after it."""
+
     ONCE = 1
     AGAIN = 2
 
@@ -28,7 +31,7 @@ _threads: ThreadPoolExecutor | None = None
 
 
 def dispatch(endpoint_id: uuid.UUID) -> None:
-    """Have the endpoint served soon; while it is, once more after that."""
+    """Queue a delivery run for the endpoint. If a run is already queued or active, run once more after it."""
     with _lock:
         if endpoint_id in _rung:
             _rung[endpoint_id] = _Rung.AGAIN
@@ -37,6 +40,7 @@ def dispatch(endpoint_id: uuid.UUID) -> None:
 
 
 def _submit(endpoint_id: uuid.UUID) -> None:
+    """Submit a delivery run to the pool, creating the pool on first use. The caller must hold `_lock`."""
     global _threads
     if _threads is None:
         _threads = ThreadPoolExecutor(settings.QUORATE["WEBHOOK_COURIERS"], thread_name_prefix="courier")
@@ -45,6 +49,7 @@ def _submit(endpoint_id: uuid.UUID) -> None:
 
 
 def _run(endpoint_id: uuid.UUID) -> None:
+    """Perform one delivery run, and queue the endpoint again if it has more work."""
     more = False
     try:
         more = courier.serve(endpoint_id)
@@ -52,7 +57,7 @@ def _run(endpoint_id: uuid.UUID) -> None:
         logger.exception("endpoint %s could not be served", endpoint_id)
     with _lock:
         again = more or _rung[endpoint_id] is _Rung.AGAIN
-        # An ending process takes nothing more on; the rows wait for the next.
+        # A process that is shutting down takes no more work. The next process finds the rows.
         if again and threading.main_thread().is_alive():
             _submit(endpoint_id)
         else:

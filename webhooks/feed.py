@@ -1,14 +1,19 @@
-"""Reading the outbox in order, so that a reader who remembers one number misses nothing.
+"""Ordered reads from the outbox, so that a reader that remembers one sequence number misses no event.
 
-Sequence numbers are given out before their transactions commit, so a lower one can become visible after a
-higher one. A reader may therefore pass a number only when nobody can commit a lower one any more. Who could
-is known exactly: a transaction takes the table's RowExclusiveLock before it draws a number, and keeps it
-until after its commit is visible. So: read the newest number, then who holds that lock. When all of those
-have ended, everything up to that number is visible or will never be. (The snapshot's xmin would say almost
-the same, but a number is drawn a moment before its transaction has an id, and long transactions that never
-write here would hold readers up.)
+Sequence numbers are assigned before their transactions commit, so a lower number can become visible after a
+higher one. A reader may therefore move past a number only when no transaction can still commit a lower one.
+Such a number is called final.
 
-SQLite has one writer at a time, who draws its numbers after it has the lock: there the newest is final.
+Those transactions can be identified exactly. A transaction takes the table's RowExclusiveLock before it draws
+a number, and holds the lock until after its commit is visible. So we read the newest number first, and then
+the holders of that lock. Once all of these holders have ended, every event up to that number is either
+visible or will never be.
+
+The snapshot's xmin would give almost the same information. However, a number is drawn shortly before its
+transaction has an id, and long transactions that never write to the outbox would delay readers.
+
+SQLite has one writer at a time, which draws its numbers after taking the lock, so there the newest number is
+always final.
 """
 
 from collections.abc import Collection, Sequence
@@ -24,7 +29,8 @@ from runtime.prepared import Prepared, Question, Statement, at_once
 from webhooks.catalogue import ALL
 from webhooks.models import OutboxEvent
 
-# How many numbers, of all organisations, one read passes at most: its cost does not grow with the table.
+# One read scans at most this many sequence numbers across all organisations, so its cost does not grow with
+# the table.
 _WINDOW = 5000
 _NEWEST = Prepared(lambda: OutboxEvent.objects.order_by("-sequence").values_list("sequence", flat=True)[:1])
 _WRITERS = """
@@ -36,7 +42,7 @@ WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted AND pid <>
 
 
 class Horizon:
-    """Up to which number the outbox is final."""
+    """A tracker of the highest final sequence number, below which no new outbox event can appear."""
 
     def __init__(self) -> None:
         self.final = 0
@@ -44,13 +50,19 @@ class Horizon:
 
     @staticmethod
     def asked() -> list[Question | Statement]:
-        """What `advance` asks. In this order: who still writes is looked for after the newest was read."""
+        """Return the queries that `advance` needs.
+
+        Their order matters: the open writers must be read after the newest sequence number.
+        """
         writers = [Statement(_WRITERS, [OutboxEvent._meta.db_table])]
         return [_NEWEST.on(), *(writers if connection.vendor == "postgresql" else ())]
 
-    def advance(self, answers: Sequence[Sequence[Any]] = ()) -> int:
-        """Look again, unless the caller has `asked`; the number, which never falls."""
-        highest, *locks = answers or at_once(*self.asked())
+    def advance(self, results: Sequence[Sequence[Any]] = ()) -> int:
+        """Update and return the highest final sequence number, which never decreases.
+
+        Pass `results` if the caller has already run the queries of `asked`. Otherwise this method runs them.
+        """
+        highest, *locks = results or at_once(*self.asked())
         newest = next(iter(highest), 0)
         writers = frozenset(row[0] for rows in locks for row in rows)
         if self._pending is not None and not self._pending[1] & writers:
@@ -65,8 +77,11 @@ class Horizon:
 
 @dataclass(frozen=True)
 class Batch:
-    """Events in order; reached: the number up to which there are no others that match; held: whether more
-    wait for transactions that still run."""
+    """A batch of outbox events in sequence order.
+
+    There are no other matching events up to the sequence number `reached`. `held` is true if further events
+    are withheld until open transactions end.
+    """
 
     events: list[OutboxEvent]
     reached: int
@@ -74,41 +89,43 @@ class Batch:
 
 
 def newest_sequence() -> int:
-    """The highest number that can be seen, 0 where there is none."""
+    """Return the highest visible sequence number, or 0 if the outbox is empty."""
     return next(iter(_NEWEST()), 0)
 
 
 def question(*, organisation_id: str, after: int, types: Collection[str], limit: int) -> Question:
-    """What `read` asks; not before the horizon has been looked at."""
-    asked = _events_of(tuple(types), limit)
-    return asked.on(organisation=UUID(organisation_id), after=after, end=after + _WINDOW)
+    """Return the query that `read` runs. It must not run before the horizon has been read."""
+    query = _events_of(tuple(types), limit)
+    return query.on(organisation=UUID(organisation_id), after=after, end=after + _WINDOW)
 
 
 def read(*, organisation_id: str, after: int, until: int, types: Collection[str], limit: int) -> Batch:
-    """What is final after `after`: one batch, and how far it got.
+    """Return one batch of an organisation's events with sequence numbers above `after` and up to `until`.
 
-    until: a final number; types: names, or "family.*"; none means all.
+    `until` must be a final sequence number. `types` contains event types or patterns like "family.*". If it
+    is empty, all types match.
     """
-    found = question(organisation_id=organisation_id, after=after, types=types, limit=limit)()
-    events = [each for each in found if each.sequence <= until]
+    candidates = question(organisation_id=organisation_id, after=after, types=types, limit=limit)()
+    events = [each for each in candidates if each.sequence <= until]
     reached = events[-1].sequence if len(events) == limit else max(min(until, after + _WINDOW), after)
-    return Batch(events, reached, held=len(events) < len(found))
+    return Batch(events, reached, held=len(events) < len(candidates))
 
 
 def named(types: Collection[str]) -> list[str]:
-    """The types of the catalogue that `read` takes these for."""
+    """Return the event types in the catalogue that `read` matches for the names and patterns in `types`."""
     families = tuple(each[:-1] for each in types if each.endswith(".*"))
     return [each for each in ALL if not types or each in types or each.startswith(families)]
 
 
 @lru_cache(maxsize=64)
 def _events_of(types: tuple[str, ...], limit: int) -> Prepared[OutboxEvent]:
-    wanted = Q()
+    """Return the cached compiled query for an organisation's events of the given types."""
+    type_filter = Q()
     for type in types:
-        wanted |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
+        type_filter |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
 
     def ask(organisation: Any, after: Any, end: Any) -> "QuerySet[OutboxEvent]":
-        rows = OutboxEvent.objects.filter(wanted, organisation_id=organisation)
+        rows = OutboxEvent.objects.filter(type_filter, organisation_id=organisation)
         return rows.filter(sequence__gt=after, sequence__lte=end).order_by("sequence")[:limit]
 
     return Prepared(ask)

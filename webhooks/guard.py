@@ -1,6 +1,7 @@
-"""Where the service may send to: how a URL may look, and which addresses may be connected to (W01, W02).
+"""SSRF protection for webhooks: which URLs are accepted and which IP addresses may be contacted (W01, W02).
 
-Checked when an endpoint is made, to tell its owner, and at every connection, because names change.
+A URL is checked when its endpoint is created, so that its owner gets an error early. It is checked again for
+every connection, because DNS records can change.
 """
 
 import ipaddress
@@ -14,16 +15,17 @@ from django.conf import settings
 
 MAX_URL = 500
 _LABEL = re.compile(r"[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?", re.ASCII)
-# Browsers and libraries read such a last label as a number, and the whole host as an IPv4 address.
+# Browsers and libraries parse such a last label as a number, and the whole host as an IPv4 address.
 _NUMERIC = re.compile(r"[0-9]+|0x[0-9a-f]*", re.ASCII)
 _PATH = re.compile(r"[!-~]*", re.ASCII)
-# Services that would take an HTTP request for commands, or give their data to whoever asks. Matters in listed
-# networks only: elsewhere WEBHOOK_PORTS says which few may be spoken to.
+# Ports of services that could interpret an HTTP request as commands, or that serve data without
+# authentication. This list matters only inside WEBHOOK_NETWORKS. Elsewhere only WEBHOOK_PORTS are allowed.
 _NEVER = frozenset({
     1433, 1521, 2049, 2181, 2375, 2376, 2379, 2380, 3306, 4369, 5432, 5672, 5984, 6379, 6380, 9042, 9092,
     9200, 9300, 10250, 10255, 11211, 15672, 16379, 26379, 27017, 27018, 28017, 50070,
 })  # fmt: skip
-# An IPv4 address is inside, which some gateway would unpack: 6to4, Teredo, NAT64 (two), IPv4-compatible.
+# IPv6 networks that embed an IPv4 address, which a gateway could extract: 6to4, Teredo, NAT64 (two ranges)
+# and IPv4-compatible addresses.
 _CARRIERS = tuple(
     ipaddress.IPv6Network(text)
     for text in ("2002::/16", "2001::/32", "64:ff9b::/96", "64:ff9b:1::/48", "::/96")
@@ -35,12 +37,14 @@ Address = IPv4Address | IPv6Address
 
 
 class Refused(Exception):
-    """A URL or address that nothing is sent to; the message says why and names no secret."""
+    """The error for a URL or IP address that must not be contacted. Its message contains no secret."""
 
 
 @dataclass(frozen=True)
 class Target:
-    """A URL that may be sent to, as far as its text tells. path: with the query, as on the wire."""
+    """A parsed webhook URL that has passed the syntax checks. `path` includes the query string, as it is
+    sent.
+    """
 
     scheme: str
     host: str
@@ -49,7 +53,7 @@ class Target:
 
 
 def target_of(url: str) -> Target:
-    """The parts of a URL. Raises Refused."""
+    """Parse a webhook URL and check its syntax and port. Raises Refused."""
     if len(url) > MAX_URL:
         raise Refused(f"must have at most {MAX_URL} characters")
     if not _PATH.fullmatch(url) or "\\" in url:
@@ -75,9 +79,9 @@ def target_of(url: str) -> Target:
 
 
 def check(url: str) -> None:
-    """What can be told of a URL without asking the network: its form, and an address written in it.
+    """Validate a URL without using the network: its syntax, and its IP address if it contains one.
 
-    A name that leads to a forbidden address is refused when it is connected to. Raises Refused.
+    A host name that resolves to a forbidden address is refused later, at connection time. Raises Refused.
     """
     target = target_of(url)
     literal = _literal(target.host)
@@ -90,13 +94,16 @@ def check(url: str) -> None:
 
 
 def resolve(target: Target) -> list[Address]:
-    """The addresses of the target's host, each vetted. Raises Refused; OSError where there is none."""
+    """Resolve the target's host, and return its IP addresses after checking each of them.
+
+    Raises Refused if any address is forbidden, or OSError if the name does not resolve.
+    """
     literal = _literal(target.host)
     if literal is not None:
         addresses = [literal]
     else:
-        found = socket.getaddrinfo(target.host, target.port, type=socket.SOCK_STREAM)
-        addresses = list(dict.fromkeys(ipaddress.ip_address(str(entry[4][0])) for entry in found))
+        records = socket.getaddrinfo(target.host, target.port, type=socket.SOCK_STREAM)
+        addresses = list(dict.fromkeys(ipaddress.ip_address(str(entry[4][0])) for entry in records))
     for address in addresses:
         _vet(address, target)
     return addresses
@@ -123,6 +130,7 @@ def _literal(host: str) -> Address | None:
 
 
 def _vet(address: Address, target: Target) -> None:
+    """Raise Refused unless the target's scheme and port are allowed at this IP address."""
     if isinstance(address, IPv6Address) and address.ipv4_mapped is not None:
         address = address.ipv4_mapped
     if target.scheme == "http" and not address.is_loopback:
@@ -137,9 +145,10 @@ def _vet(address: Address, target: Target) -> None:
 
 
 def _public(address: Address) -> bool:
+    """Return whether the address is a public unicast address that embeds no IPv4 address."""
     if not address.is_global or address.is_multicast or address.is_reserved or address.is_unspecified:
         return False
     if isinstance(address, IPv4Address):
         return True
-    carries = any(address in network for network in _CARRIERS)
-    return not (carries or address.is_site_local)
+    embeds_ipv4 = any(address in network for network in _CARRIERS)
+    return not (embeds_ipv4 or address.is_site_local)

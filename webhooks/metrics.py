@@ -1,4 +1,4 @@
-"""Figures of the deliveries for Prometheus."""
+"""Prometheus metrics of webhook deliveries."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -9,23 +9,22 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 
 from webhooks.models import Attempt, Delivery, WebhookEndpoint
 
-# The newest ones of the hour: a busy site must not pay for its figures.
+# Only this many of the newest attempts are counted, which keeps the metric cheap on a busy coordinator.
 _MAX_ATTEMPTS = 10_000
 _HOUR = timedelta(hours=1)
 
 
 def collect() -> Iterator[Metric]:
-    """Deliveries that are still to be made, for how long the oldest has been due, endpoints by status,
-    attempts of the last hour by result."""
-    # Of the few that have a next time, however many have been delivered.
-    waiting = Delivery.objects.filter(next_attempt_at__isnull=False)
-    found = waiting.aggregate(count=Count("pk"), oldest=Min("next_attempt_at"))
-    yield GaugeMetricFamily("quorate_deliveries_open", "Deliveries still to be made.", found["count"])
-    late = (timezone.now() - found["oldest"]).total_seconds() if found["oldest"] else 0.0
+    """Yield metrics for open deliveries, the longest delay, endpoints by status and recent attempts."""
+    # This reads only the few open deliveries, however many have been completed.
+    open_deliveries = Delivery.objects.filter(next_attempt_at__isnull=False)
+    totals = open_deliveries.aggregate(count=Count("pk"), oldest=Min("next_attempt_at"))
+    yield GaugeMetricFamily("quorate_deliveries_open", "Deliveries still to be made.", totals["count"])
+    overdue_seconds = (timezone.now() - totals["oldest"]).total_seconds() if totals["oldest"] else 0.0
     yield GaugeMetricFamily(
         "quorate_delivery_oldest_due_seconds",
         "How long a delivery has been due, the oldest one.",
-        max(0.0, late),
+        max(0.0, overdue_seconds),
     )
     endpoints = GaugeMetricFamily("quorate_webhook_endpoints", "Endpoints by status.", labels=["status"])
     for status, count in WebhookEndpoint.objects.order_by().values_list("status").annotate(Count("pk")):
@@ -37,12 +36,12 @@ def collect() -> Iterator[Metric]:
 def _attempts() -> Metric:
     newest = Attempt.objects.order_by("-pk").values_list("pk", flat=True).first() or 0
     recent = Attempt.objects.filter(pk__gt=newest - _MAX_ATTEMPTS, created_at__gte=timezone.now() - _HOUR)
-    numbers = dict(recent.order_by().values_list("success").annotate(Count("pk")))
+    counts = dict(recent.order_by().values_list("success").annotate(Count("pk")))
     gauge = GaugeMetricFamily(
         "quorate_delivery_attempts_hour",
         f"Attempts to deliver in the last hour, of the newest {_MAX_ATTEMPTS}.",
         labels=["result"],
     )
     for result, success in (("success", True), ("failure", False)):
-        gauge.add_metric([result], numbers.get(success, 0))
+        gauge.add_metric([result], counts.get(success, 0))
     return gauge

@@ -1,7 +1,8 @@
-"""What happened, who wants to hear of it, and what became of each delivery.
+"""Webhook models: outbox events, endpoints, deliveries and delivery attempts.
 
-An event and its deliveries are written in the transaction of the change itself (webhooks.outbox), so they
-exist exactly if the change does. Organisations are named by id: the outbox lies below the apps that write it.
+An event and its deliveries are written in the same transaction as the change that they report
+(`webhooks.outbox`), so they exist if and only if the change does. Organisations are referenced by a plain id,
+because the apps that write to the outbox depend on it and not the other way round.
 """
 
 import uuid
@@ -15,10 +16,11 @@ from runtime.models import Leased
 
 
 class OutboxEvent(models.Model):
-    """An event to deliver; `sequence` orders them, `event_id` stays the same over every delivery attempt.
+    """An event to deliver. `sequence` orders the events, and `event_id` is the same in every delivery
+    attempt.
 
-    resource_version: of the object that the event is about, rising with each of its changes; null where the
-    object has no version of its own, then `sequence` serves (webhooks.representation).
+    `resource_version` is the version of the object that the event is about, and increases with each change.
+    It is null if the object has no version, in which case the webhook payload uses `sequence` instead.
     """
 
     sequence = models.BigAutoField(primary_key=True)
@@ -34,18 +36,20 @@ class OutboxEvent(models.Model):
 
 
 class EndpointStatus(models.TextChoices):
-    """The vendor's words; its pending ones do not occur, since nobody has to approve an endpoint."""
+    """The endpoint statuses of Cobo's API. Its pending statuses are unused, because endpoints need no
+    approval.
+    """
 
     ACTIVE = "STATUS_ACTIVE"
     INACTIVE = "STATUS_INACTIVE"
 
 
 class WebhookEndpoint(Leased):
-    """An address that an organisation's events are delivered to; one worker at a time serves it.
+    """A URL that receives an organisation's events. Only one worker at a time delivers to it.
 
-    secret_generation: which of the derived secrets signs (webhooks.signing), the one before it as well until
-    previous_secret_until; failing_since: the first failure after which nothing has succeeded;
-    disabled_reason: why the service itself made it inactive, "" where a caller did.
+    `secret_generation` selects the derived signing secret (`webhooks.signing`). The previous generation also
+    signs until `previous_secret_until`. `failing_since` is the time of the first failure since the last
+    success. `disabled_reason` explains why the coordinator deactivated the endpoint, and is "" if a user did.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -71,7 +75,7 @@ class WebhookEndpoint(Leased):
 
 
 class DeliveryStatus(models.TextChoices):
-    """The vendor's words; what was never tried yet is Retrying too."""
+    """The delivery statuses of Cobo's API. A delivery that has not been attempted yet is also Retrying."""
 
     SUCCESS = "Success"
     RETRYING = "Retrying"
@@ -79,9 +83,10 @@ class DeliveryStatus(models.TextChoices):
 
 
 class Delivery(models.Model):
-    """One event for one endpoint.
+    """The delivery of one event to one endpoint.
 
-    tries: attempts since it was made or last resent; created_at: the event's.
+    `tries` counts the attempts since the delivery was created or last resent. `created_at` is the creation
+    time of the event.
     """
 
     endpoint = models.ForeignKey(WebhookEndpoint, on_delete=models.CASCADE, related_name="deliveries")
@@ -106,7 +111,8 @@ class Delivery(models.Model):
             models.Index(fields=["endpoint", "-created_at", "-id"], name="delivery_by_endpoint"),
             models.Index(fields=["endpoint", "status", "-created_at", "-id"], name="delivery_by_status"),
             models.Index(fields=["endpoint", "type", "-created_at", "-id"], name="delivery_by_type"),
-            # The few that are due, however many have been delivered.
+            # A partial index over the few open deliveries, which stays small however many have been
+            # completed.
             models.Index(
                 fields=["endpoint", "next_attempt_at"],
                 condition=Q(next_attempt_at__isnull=False),
@@ -119,14 +125,14 @@ class Delivery(models.Model):
 
 
 class Attempt(models.Model):
-    """One try to deliver, with what the endpoint answered, cut short and without its secrets (W12)."""
+    """One delivery attempt with the endpoint's response, truncated and with secrets masked (W12)."""
 
     delivery = models.ForeignKey(Delivery, on_delete=models.CASCADE, related_name="log")
     request_headers = models.JSONField()
     success = models.BooleanField()
     response_status_code = models.PositiveSmallIntegerField(null=True, blank=True)
     response_body = models.TextField(blank=True)
-    response_time = models.PositiveIntegerField()  # milliseconds
+    response_time = models.PositiveIntegerField()  # Milliseconds.
     failure_reason = models.CharField(max_length=200, blank=True)
     created_at = models.DateTimeField(default=timezone.now)
 
@@ -140,7 +146,7 @@ class Attempt(models.Model):
 
 
 class NodePresence(models.Model):
-    """What was last announced of a node: the sweeper compares it with when the node last called."""
+    """The last announced online status of a node. The sweeper compares it with the node's last contact."""
 
     tss_node_id = models.CharField(primary_key=True, max_length=64)
     online = models.BooleanField()

@@ -1,4 +1,4 @@
-"""Writing to the outbox: the event, and a delivery for everybody who wants to hear of it."""
+"""The transactional outbox, which stores each event with a delivery for every subscribed endpoint."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -20,10 +20,10 @@ _ACTIVE = Prepared(
 def emit(
     *, organisation_id: str, type: str, data: dict[str, Any], resource_version: int | None = None
 ) -> OutboxEvent:
-    """Add an event and its deliveries in the caller's transaction: they exist if the change does (W09).
+    """Add an event and its deliveries in the caller's transaction, so that they commit with the change (W09).
 
-    data: thin (ids, states, public keys), with a `data_type`. resource_version: of the object it is about,
-    where that has one. Raises ValueError for a type that the catalogue does not know.
+    `data` must have a `data_type` and should be minimal: ids, states and public keys. `resource_version` is
+    the version of the affected object, if it has one. Raises ValueError if `type` is not in the catalogue.
     """
     if type not in ALL:
         raise ValueError(f"{type} is not in webhooks.catalogue")
@@ -36,11 +36,12 @@ def emit(
 
 
 def _write(events: list[OutboxEvent]) -> Writing:
+    """Insert the events, and create their deliveries for the active endpoints that subscribe to them."""
     organisations = list(dict.fromkeys(str(event.organisation_id) for event in events))
     active = (_ACTIVE.on(organisation=each) for each in organisations)
-    made, *found = yield [insertion(events, "RETURNING sequence"), *active]
-    endpoints = dict(zip(organisations, found, strict=True))
-    for event, (sequence,) in zip(events, made, strict=True):
+    inserted, *endpoint_lists = yield [insertion(events, "RETURNING sequence"), *active]
+    endpoints = dict(zip(organisations, endpoint_lists, strict=True))
+    for event, (sequence,) in zip(events, inserted, strict=True):
         event.sequence = sequence
         interested = endpoints[str(event.organisation_id)]
         address(event, [each for each in interested if event.type in each.subscribed_events])
@@ -50,7 +51,7 @@ _EVENTS = Kind(_write, place=2, atomic=True)
 
 
 def address(event: OutboxEvent, endpoints: Iterable[WebhookEndpoint]) -> None:
-    """Make a delivery of the event to each endpoint, due now; workers are called after the commit."""
+    """Create a delivery of the event for each endpoint, due now, and notify workers after the commit."""
     deliveries = [
         Delivery(
             endpoint=endpoint,
@@ -61,12 +62,12 @@ def address(event: OutboxEvent, endpoints: Iterable[WebhookEndpoint]) -> None:
         )
         for endpoint in endpoints
     ]
-    # No endpoint's own row is written: a transaction that emits must not wait for another that does.
+    # The endpoints' own rows are not updated, so transactions that emit events never wait for each other.
     Delivery.objects.bulk_create(deliveries)
     for delivery in deliveries:
         ring(delivery.endpoint)
 
 
 def ring(endpoint: WebhookEndpoint) -> None:
-    """Call a worker for the endpoint after the commit; when the broker is down the sweeper does it later."""
+    """Enqueue the endpoint's delivery task after the commit. If the broker is down, the sweeper does it."""
     workers.call_after_commit(DELIVER, str(endpoint.pk))

@@ -1,4 +1,4 @@
-"""What came of a batch of deliveries: rows of the log, the next try, the end of an endpoint that is dead."""
+"""Webhook delivery results: the attempt log, retry scheduling and disabling of dead endpoints."""
 
 import logging
 from dataclasses import dataclass
@@ -27,7 +27,10 @@ _GONE = 410
 
 @dataclass(frozen=True)
 class Try:
-    """One attempt. headers: as sent; text: the answer's body as it may be kept."""
+    """The result of one delivery attempt.
+
+    `headers` are the request headers that were sent. `text` is the response body with secrets masked.
+    """
 
     delivery: Delivery
     headers: dict[str, str]
@@ -39,21 +42,24 @@ class Try:
         return self.answer.status is not None and 200 <= self.answer.status < 300
 
 
-def record(lease: Lease[WebhookEndpoint], tries: list[Try]) -> None:
-    """Write down a batch, of which only the last may have failed. Raises LeaseLost, and writes nothing."""
+def record(lease: Lease[WebhookEndpoint], attempts: list[Try]) -> None:
+    """Store the results of a batch, in which only the last attempt may have failed.
+
+    Raises LeaseLost, and writes nothing, if another worker has taken over the endpoint.
+    """
     now = clock.now()
     with transaction.atomic():
         lease.hold()
         endpoint = lease.row
-        # From here to the commit nobody changes it: whether it is still active is certain.
+        # The row is locked from here until the commit, so the status that is read now cannot change.
         endpoint.refresh_from_db(fields=["status", "failing_since"])
-        done = [each.delivery.pk for each in tries if each.success]
-        Delivery.objects.filter(pk__in=done).update(
+        delivered_ids = [attempt.delivery.pk for attempt in attempts if attempt.success]
+        Delivery.objects.filter(pk__in=delivered_ids).update(
             status=DeliveryStatus.SUCCESS, next_attempt_at=None, tries=F("tries") + 1
         )
-        Attempt.objects.bulk_create(_log(each) for each in tries)
-        last = tries[-1]
-        if done and endpoint.failing_since is not None:
+        Attempt.objects.bulk_create(_log(attempt) for attempt in attempts)
+        last = attempts[-1]
+        if delivered_ids and endpoint.failing_since is not None:
             lease.mine().update(failing_since=None)
             endpoint.failing_since = None
         if not last.success:
@@ -61,13 +67,14 @@ def record(lease: Lease[WebhookEndpoint], tries: list[Try]) -> None:
 
 
 def _failed(lease: Lease[WebhookEndpoint], last: Try, now: datetime) -> None:
+    """Schedule a retry or fail the delivery, and disable an endpoint that is gone or keeps failing."""
     delivery, endpoint = last.delivery, lease.row
-    again = None
+    next_attempt_at = None
     if endpoint.status == EndpointStatus.ACTIVE:
-        again = next_try(tries=delivery.tries + 1, retry_after=last.answer.retry_after, now=now)
+        next_attempt_at = next_try(tries=delivery.tries + 1, retry_after=last.answer.retry_after, now=now)
     Delivery.objects.filter(pk=delivery.pk).update(
-        status=DeliveryStatus.FAILED if again is None else DeliveryStatus.RETRYING,
-        next_attempt_at=again,
+        status=DeliveryStatus.FAILED if next_attempt_at is None else DeliveryStatus.RETRYING,
+        next_attempt_at=next_attempt_at,
         tries=F("tries") + 1,
     )
     if endpoint.status != EndpointStatus.ACTIVE:
@@ -82,7 +89,7 @@ def _failed(lease: Lease[WebhookEndpoint], last: Try, now: datetime) -> None:
 
 
 def _disable(endpoint: WebhookEndpoint, reason: str) -> None:
-    """Stop delivering and tell its owners by other ways than the endpoint itself (W08)."""
+    """Deactivate the endpoint, and tell its owners by e-mail and through their other endpoints (W08)."""
     WebhookEndpoint.objects.filter(pk=endpoint.pk).update(
         status=EndpointStatus.INACTIVE, disabled_reason=reason, updated_at=timezone.now()
     )
@@ -100,31 +107,33 @@ def _disable(endpoint: WebhookEndpoint, reason: str) -> None:
 
 
 def give_up(endpoint: WebhookEndpoint) -> None:
-    """Fail what an inactive endpoint has not got; it can be resent once the endpoint is active again."""
+    """Mark an inactive endpoint's pending deliveries as failed. They can be resent after reactivation."""
     Delivery.objects.filter(endpoint=endpoint, status=DeliveryStatus.RETRYING).update(
         status=DeliveryStatus.FAILED, next_attempt_at=None
     )
 
 
-def _log(each: Try) -> Attempt:
-    answer = each.answer
-    failure = answer.failure
-    if not each.success and not failure:
-        redirect = answer.status is not None and 300 <= answer.status < 400
-        failure = f"answered {answer.status}" + ("; redirects are not followed" if redirect else "")
+def _log(attempt: Try) -> Attempt:
+    """Return the unsaved `Attempt` row for a result."""
+    response = attempt.answer
+    failure = response.failure
+    if not attempt.success and not failure:
+        redirect = response.status is not None and 300 <= response.status < 400
+        failure = f"answered {response.status}" + ("; redirects are not followed" if redirect else "")
     return Attempt(
-        delivery=each.delivery,
-        request_headers=each.headers,
-        success=each.success,
-        response_status_code=answer.status,
-        response_body=each.text,
-        response_time=answer.milliseconds,
+        delivery=attempt.delivery,
+        request_headers=attempt.headers,
+        success=attempt.success,
+        response_status_code=response.status,
+        response_body=attempt.text,
+        response_time=response.milliseconds,
         failure_reason=failure,
     )
 
 
 def _mail(endpoint: WebhookEndpoint, reason: str) -> None:
-    # The address of the endpoint stays out: it may carry a token.
+    """Tell the organisation's administrators by e-mail that the endpoint was disabled."""
+    # The endpoint's URL is left out, because it may contain a token.
     text = (
         f"The webhook endpoint {endpoint.pk} ({endpoint.description or 'no description'}) gets no more "
         f"events: {reason}. Put its receiver right, make it active again, and have what it missed resent."
@@ -132,8 +141,9 @@ def _mail(endpoint: WebhookEndpoint, reason: str) -> None:
     admins = Member.objects.filter(organisation=endpoint.organisation_id, role=Role.ADMIN)
     addresses = sorted({address for address in admins.values_list("user__email", flat=True) if address})
     try:
-        # One by one: nobody is shown the others, and one bad address costs nobody else the news.
+        # Send one e-mail per recipient, so that nobody sees the other addresses and a bad address does not
+        # invalidate a shared message.
         for address in addresses:
             send_mail("A webhook endpoint was disabled", text, None, [address])
-    except OSError as error:  # smtplib's errors are OSErrors too
+    except OSError as error:  # The errors of smtplib are also OSErrors.
         logger.warning("endpoint %s: no mail could be sent: %s", endpoint.pk, mail.trouble(error))

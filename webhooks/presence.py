@@ -1,4 +1,4 @@
-"""Nodes come and go: events for it are derived from when a node last called."""
+"""Online and offline events for nodes, derived from the time of each node's last contact."""
 
 from datetime import timedelta
 
@@ -13,19 +13,19 @@ from webhooks.models import NodePresence
 
 
 def announce_changes() -> None:
-    """Emit online and offline for every node of which something else was announced last."""
-    limit = clock.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
-    seen = Node.objects.filter(last_seen_at__gte=limit)
-    known = NodePresence.objects.filter(online=True).values("tss_node_id")
-    for node in seen.exclude(pk__in=known):
+    """Emit an online or offline event for every node whose status differs from the last announced status."""
+    cutoff = clock.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
+    online_nodes = Node.objects.filter(last_seen_at__gte=cutoff)
+    announced_online = NodePresence.objects.filter(online=True).values("tss_node_id")
+    for node in online_nodes.exclude(pk__in=announced_online):
         _announce(node, online=True)
-    for node in Node.objects.filter(pk__in=known).exclude(last_seen_at__gte=limit):
+    for node in Node.objects.filter(pk__in=announced_online).exclude(last_seen_at__gte=cutoff):
         _announce(node, online=False)
 
 
 def _announce(node: Node, *, online: bool) -> None:
     with transaction.atomic():
-        if not _changed(node.tss_node_id, online):  # another sweeper was faster
+        if not _changed(node.tss_node_id, online):  # Another sweeper has already announced it.
             return
         for organisation_id in _concerned(node):
             outbox.emit(
@@ -36,7 +36,7 @@ def _announce(node: Node, *, online: bool) -> None:
 
 
 def _changed(tss_node_id: str, online: bool) -> bool:
-    """Note the change by compare-and-swap; whether this call did."""
+    """Store the node's new status by compare-and-swap, and return whether this call changed it."""
     now = timezone.now()
     if NodePresence.objects.filter(pk=tss_node_id, online=not online).update(online=online, changed_at=now):
         return True
@@ -51,8 +51,8 @@ def _changed(tss_node_id: str, online: bool) -> bool:
 
 
 def _concerned(node: Node) -> list[str]:
-    """The organisations that the node may hold shares for: its own, or all that use the service's signer."""
+    """Return the node's organisation or, for a service signer, every organisation that has enabled it."""
     if node.kind != NodeKind.SERVICE:
         return [str(node.organisation_id)]
-    users = Organisation.objects.filter(service_signer_enabled=True).order_by("pk")
-    return [str(pk) for pk in users.values_list("pk", flat=True)]
+    organisations = Organisation.objects.filter(service_signer_enabled=True).order_by("pk")
+    return [str(pk) for pk in organisations.values_list("pk", flat=True)]

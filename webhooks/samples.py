@@ -1,4 +1,4 @@
-"""What a test event says: the shape of the real ones, about objects that do not exist."""
+"""Sample data for test events. It has the shape of real events but describes objects that do not exist."""
 
 from typing import Any
 
@@ -24,7 +24,7 @@ _VAULT: dict[str, Any] = {
 
 
 def sample(type: str) -> dict[str, Any]:
-    """Data for a test event of the type; `test` tells it from a real one."""
+    """Return the data for a test event of the given type. The field `test` marks it as a test."""
     if ".tss_request." in type:
         data = _TSS_REQUEST
     elif type.startswith("mpc_vaults."):

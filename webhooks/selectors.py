@@ -1,4 +1,4 @@
-"""Reads of endpoints, deliveries and attempts, through the organisation whose they are."""
+"""Queries for webhook endpoints, deliveries and attempts, scoped to their organisation."""
 
 import uuid
 from collections.abc import Collection
@@ -15,24 +15,25 @@ from vaults.models import Organisation
 from vaults.selectors import parse_id
 from webhooks.models import Attempt, Delivery, EndpointStatus, WebhookEndpoint
 
-# Totals of events and attempts are counted no further.
+# The totals of events and attempts are capped at this number.
 MAX_TOTAL = 10_000
 
 
 def endpoints(
     *, organisation: Organisation, statuses: Collection[str] = (), event_types: Collection[str] = ()
 ) -> "QuerySet[WebhookEndpoint]":
-    """The endpoints of an organisation; event_types: those that subscribe to one of them."""
+    """Return an organisation's endpoints, optionally only those with one of `statuses` or `event_types`."""
     rows = WebhookEndpoint.objects.filter(organisation_id=organisation.pk)
     if statuses:
         rows = rows.filter(status__in=statuses)
-    # In quotes, a type's name is part of no other's. SQLite cannot look into a list in another way.
-    wanted = [Q(subscribed_events__icontains=f'"{each}"') for each in event_types]
-    return rows.filter(reduce(or_, wanted)) if wanted else rows
+    # Search the JSON text, because SQLite has no other way to look into a list. The quotes prevent one type
+    # from matching part of another.
+    conditions = [Q(subscribed_events__icontains=f'"{event_type}"') for event_type in event_types]
+    return rows.filter(reduce(or_, conditions)) if conditions else rows
 
 
 def get_endpoint(*, organisation: Organisation, endpoint_id: str) -> WebhookEndpoint:
-    """Raises ServiceError 2028."""
+    """Return the organisation's endpoint with this id. Raises ServiceError 2028 if there is none."""
     key = parse_id(endpoint_id)
     row = endpoints(organisation=organisation).filter(pk=key).first() if key else None
     if row is None:
@@ -43,7 +44,7 @@ def get_endpoint(*, organisation: Organisation, endpoint_id: str) -> WebhookEndp
 def deliveries(
     *, endpoint: WebhookEndpoint, statuses: Collection[str] = (), types: Collection[str] = ()
 ) -> "QuerySet[Delivery]":
-    """What was to be delivered to an endpoint, with its event."""
+    """Return an endpoint's deliveries with their events, optionally filtered by status and event type."""
     rows = Delivery.objects.filter(endpoint=endpoint).select_related("event", "endpoint")
     if statuses:
         rows = rows.filter(status__in=statuses)
@@ -51,7 +52,7 @@ def deliveries(
 
 
 def get_delivery(*, endpoint: WebhookEndpoint, event_id: str) -> Delivery:
-    """Raises ServiceError 2028."""
+    """Return the delivery of an event to the endpoint. Raises ServiceError 2028 if there is none."""
     key = parse_id(event_id)
     row = deliveries(endpoint=endpoint).filter(event__event_id=key).first() if key else None
     if row is None:
@@ -60,18 +61,18 @@ def get_delivery(*, endpoint: WebhookEndpoint, event_id: str) -> Delivery:
 
 
 def attempts(delivery: Delivery) -> "QuerySet[Attempt]":
-    """Every try of a delivery."""
+    """Return all attempts of a delivery."""
     rows = Attempt.objects.filter(delivery=delivery)
     return rows.select_related("delivery__event", "delivery__endpoint")
 
 
 def total(rows: "QuerySet[Any]") -> int:
-    """How many rows there are, MAX_TOTAL at most: a total must not cost what the list holds."""
+    """Count the rows up to MAX_TOTAL, so that the cost of a total does not grow with the list."""
     return min(MAX_TOTAL, rows.order_by()[: MAX_TOTAL + 1].count())
 
 
 def due_endpoints(limit: int = 500) -> list[uuid.UUID]:
-    """The endpoints that nobody serves although something is due."""
+    """Return the ids of the active endpoints that have due deliveries and are not leased by a worker."""
     due = Delivery.objects.filter(endpoint=OuterRef("pk"), next_attempt_at__lte=clock.stamp())
     rows = WebhookEndpoint.objects.filter(free(), Exists(due), status=EndpointStatus.ACTIVE)
     return list(rows.values_list("pk", flat=True)[:limit])

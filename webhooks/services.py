@@ -1,6 +1,7 @@
-"""What callers change: endpoints and their secrets, deliveries made again, test events.
+"""Services that manage webhook endpoints and their secrets, resend deliveries and send test events.
 
-Each function is one transaction with its audit row last, takes its actor explicitly and raises ServiceError.
+Each service takes an explicit actor, runs as one transaction that writes its audit row last, and raises
+ServiceError on failure.
 """
 
 import json
@@ -38,14 +39,15 @@ def create_endpoint(
     subscribed_events: Sequence[str],
     description: str = "",
 ) -> WebhookEndpoint:
-    """Make an active endpoint. Raises ServiceError 2003, 2006 naming the field; 2029 for too many.
+    """Create an active endpoint.
 
-    The URL is checked as far as its text goes: no name is looked up in a transaction.
+    Only the text of the URL is checked, because no DNS lookup may happen inside a transaction. Raises
+    ServiceError 2003 or 2006 for an invalid field, or 2029 if there are too many active endpoints.
     """
     try:
         guard.check(url)
-    except guard.Refused as refused:
-        raise invalid("url", str(refused)) from None
+    except guard.Refused as error:
+        raise invalid("url", str(error)) from None
     _check_events(subscribed_events)
     check_text(description, field="description", max_length=MAX_DESCRIPTION)
     _check_room(organisation.pk)
@@ -70,9 +72,9 @@ def update_endpoint(
     status: str = "",
     description: str | None = None,
 ) -> WebhookEndpoint:
-    """Change what is given. An endpoint that becomes inactive gives up what it has not got yet.
+    """Update the given fields of an endpoint. Deactivating an endpoint fails its pending deliveries.
 
-    Raises ServiceError 2006 naming the field; 2029 where there are too many active ones.
+    Raises ServiceError 2006 for an invalid field, or 2029 if there are too many active endpoints.
     """
     changes: dict[str, Any] = {}
     if subscribed_events is not None:
@@ -100,9 +102,9 @@ def update_endpoint(
 
 
 def rotate_secret(*, actor: Actor, endpoint: WebhookEndpoint, overlap_hours: int) -> WebhookEndpoint:
-    """Sign with new secrets from now on, and with the old ones as well for `overlap_hours` (W06).
+    """Switch the endpoint to new signing secrets. The old secrets also sign for `overlap_hours` (W06).
 
-    Raises ServiceError 2006; 2029 when somebody else rotated meanwhile.
+    Raises ServiceError 2006 for an invalid overlap, or 2029 after a concurrent rotation.
     """
     if not 0 <= overlap_hours <= MAX_OVERLAP_HOURS:
         raise invalid("overlap_hours", f"must be between 0 and {MAX_OVERLAP_HOURS}")
@@ -124,9 +126,9 @@ def rotate_secret(*, actor: Actor, endpoint: WebhookEndpoint, overlap_hours: int
 
 
 def resend(*, actor: Actor, delivery: Delivery, delivered: bool = False) -> Delivery:
-    """Try a delivery again now, with the whole schedule ahead of it and under the same webhook-id (W10).
+    """Retry a delivery now, with a fresh retry schedule and the same webhook-id (W10).
 
-    delivered: also one that has arrived. Raises ServiceError 2029.
+    A successful delivery is resent only if `delivered` is true. Raises ServiceError 2029.
     """
     endpoint = delivery.endpoint
     _check_active(endpoint)
@@ -148,10 +150,11 @@ def resend_since(
     until: datetime | None = None,
     delivered: bool = False,
 ) -> int:
-    """Deliver again what an endpoint missed in a time, also what came while it was inactive; how many (W10).
+    """Resend the events that an endpoint missed in a time range, and return their number (W10).
 
-    delivered: also what has arrived. Raises ServiceError 2006 for a range that is empty or holds too many
-    events; 2029 for an inactive endpoint.
+    This includes events from while the endpoint was inactive. If `delivered` is true, successful deliveries
+    are resent as well. Raises ServiceError 2006 if the range is empty or has too many events, or 2029 if the
+    endpoint is inactive.
     """
     _check_active(endpoint)
     end = until or timezone.now()
@@ -160,40 +163,40 @@ def resend_since(
     events = OutboxEvent.objects.filter(
         organisation_id=endpoint.organisation_id, created_at__gte=since, created_at__lt=end
     )
-    had = Delivery.objects.filter(endpoint=endpoint, created_at__gte=since, created_at__lt=end)
+    existing = Delivery.objects.filter(endpoint=endpoint, created_at__gte=since, created_at__lt=end)
     if not delivered:
-        had = had.exclude(status=DeliveryStatus.SUCCESS)
+        existing = existing.exclude(status=DeliveryStatus.SUCCESS)
     missed = events.filter(type__in=endpoint.subscribed_events).exclude(deliveries__endpoint=endpoint)
     with transaction.atomic():
-        new = list(missed.order_by("sequence")[: MAX_RESENT + 1])
-        if len(new) + had.count() > MAX_RESENT:
+        missed_events = list(missed.order_by("sequence")[: MAX_RESENT + 1])
+        if len(missed_events) + existing.count() > MAX_RESENT:
             raise invalid(
                 "since", f"more than {MAX_RESENT} events: give an earlier until, then go on from there"
             )
-        resent = _due_now(had)
-        for event in new:
+        resent = _due_now(existing)
+        for event in missed_events:
             outbox.address(event, [endpoint])
         outbox.ring(endpoint)
-        detail = {"since": since.isoformat(), "until": end.isoformat(), "count": resent + len(new)}
+        detail = {"since": since.isoformat(), "until": end.isoformat(), "count": resent + len(missed_events)}
         _audit(actor, "resent", endpoint, detail)
-    return resent + len(new)
+    return resent + len(missed_events)
 
 
 def send_test(
     *, actor: Actor, organisation: Organisation, type: str, override: Mapping[str, Any] | None = None
 ) -> OutboxEvent:
-    """Deliver a test event to every active endpoint that subscribes to the type.
+    """Send a test event to every active endpoint that subscribes to `type`.
 
-    override: fields of the data to say something else. Raises ServiceError 2006; 2029 where there is no such
-    endpoint.
+    `override` replaces fields of the sample data. Raises ServiceError 2006 for invalid input, or 2029 if no
+    active endpoint subscribes to the type.
     """
     if type not in ALL:
         raise invalid("event_type", "is not a type of event; list the event definitions")
     text = json.dumps(dict(override or {}))
     if len(text) > _MAX_OVERRIDE or "\\u0000" in text:
         raise invalid("override_data", f"must have at most {_MAX_OVERRIDE} bytes, and no U+0000")
-    kept = sample(type)
-    data = kept | dict(override or {}) | {name: kept[name] for name in ("data_type", "test")}
+    defaults = sample(type)
+    data = defaults | dict(override or {}) | {name: defaults[name] for name in ("data_type", "test")}
     active = selectors.endpoints(
         organisation=organisation, statuses=[EndpointStatus.ACTIVE], event_types=[type]
     )
@@ -208,6 +211,7 @@ def send_test(
 
 
 def _due_now(rows: Any) -> int:
+    """Make the deliveries due now with a fresh retry schedule, and return their number."""
     resent: int = rows.update(status=DeliveryStatus.RETRYING, tries=0, next_attempt_at=clock.stamp())
     return resent
 

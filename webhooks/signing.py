@@ -1,7 +1,8 @@
-"""The two signatures of a delivery: the vendor's, and those of Standard Webhooks (v1 HMAC, v1a Ed25519).
+"""Webhook signatures in two formats: Cobo's, and Standard Webhooks (v1 HMAC and v1a Ed25519).
 
-An endpoint's secrets are derived from the site's response key, the endpoint's id and a generation number, so
-no table and no backup of one holds a secret; rotating means the next generation (docs/webhooks.md).
+An endpoint's secrets are derived from the coordinator's response signing key, the endpoint's id and a
+generation number, so neither the database nor its backups contain them. Rotation increments the generation
+(docs/webhooks.md).
 """
 
 import base64
@@ -25,30 +26,30 @@ _SECRETS = re.compile(r"wh(sec|sk)_[A-Za-z0-9+/=_-]+")
 
 @dataclass(frozen=True)
 class Secrets:
-    """What one generation signs with."""
+    """The signing keys of one generation of an endpoint."""
 
-    hmac_key: bytes  # 32 bytes
+    hmac_key: bytes  # 32 bytes.
     signing_key: SigningKey
 
     @property
     def secret(self) -> str:
-        """For the consumer: verifies v1; whoever has it can also forge v1."""
+        """Return the shared secret with which the receiver verifies v1. Its owner can also forge v1."""
         return _PREFIX + base64.b64encode(self.hmac_key).decode()
 
     @property
     def public_key(self) -> str:
-        """For the consumer: verifies v1a and can forge nothing."""
+        """Return the public key with which the receiver verifies v1a. It cannot forge signatures."""
         return f"whpk_{base64.b64encode(bytes(self.signing_key.verify_key)).decode()}"
 
     def sign(self, message: bytes) -> str:
-        """Both signatures, as webhook-signature lists them."""
+        """Return the v1 and v1a signatures of `message` in the format of the webhook-signature header."""
         v1 = base64.b64encode(hmac.digest(self.hmac_key, message, "sha256")).decode()
         v1a = base64.b64encode(self.signing_key.sign(message).signature).decode()
         return f"v1,{v1} v1a,{v1a}"
 
 
 def secrets_of(endpoint: WebhookEndpoint, generation: int, key: str = "RESPONSE_SIGNING_KEY") -> Secrets:
-    """The secrets of one generation of an endpoint. key: the setting that they are derived from."""
+    """Derive the secrets of one generation of an endpoint. `key` names the setting that holds the seed."""
     seed: bytes = settings.QUORATE[key]
     root = tagged_hash(_TAG, seed, endpoint.pk.bytes, generation.to_bytes(8, "big"))
     return Secrets(
@@ -59,13 +60,13 @@ def secrets_of(endpoint: WebhookEndpoint, generation: int, key: str = "RESPONSE_
 
 @dataclass(frozen=True)
 class Signer:
-    """Signs what goes to one endpoint at one time."""
+    """A signer for the deliveries to one endpoint, with the secrets that were valid when it was created."""
 
     site_key: SigningKey
     secrets: tuple[Secrets, ...]
 
     def headers(self, *, event_id: str, body: bytes, now: datetime) -> dict[str, str]:
-        """The signature headers of one attempt: the id is the event's, the time the attempt's own."""
+        """Return the signature headers for one attempt. The id is the event's, but the timestamp is `now`."""
         milliseconds = str(int(now.timestamp() * 1000))
         seconds = str(int(now.timestamp()))
         message = b".".join((event_id.encode(), seconds.encode(), body))
@@ -74,19 +75,19 @@ class Signer:
             "BIZ-RESP-SIGNATURE": sign_answer(self.site_key, body, milliseconds),
             "webhook-id": event_id,
             "webhook-timestamp": seconds,
-            "webhook-signature": " ".join(each.sign(message) for each in self.secrets),
+            "webhook-signature": " ".join(generation.sign(message) for generation in self.secrets),
         }
 
     def masked(self, text: str) -> str:
-        """The text without the endpoint's secrets: a receiver's error page may echo them (W12)."""
+        """Mask the endpoint's secrets in `text`, because a receiver's error page may echo them (W12)."""
         text = _SECRETS.sub(_MASK, text)
-        for each in self.secrets:
-            text = text.replace(each.secret.removeprefix(_PREFIX), _MASK)
+        for generation in self.secrets:
+            text = text.replace(generation.secret.removeprefix(_PREFIX), _MASK)
         return text
 
 
 def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[Secrets, ...]:
-    """The newest first, then those before them while they still count (W06)."""
+    """Return the endpoint's current secrets, then the previous ones during their overlap period (W06)."""
     generations = [endpoint.secret_generation]
     if endpoint.previous_secret_until is not None and now < endpoint.previous_secret_until:
         generations.append(endpoint.secret_generation - 1)
@@ -94,14 +95,17 @@ def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[Secrets, ..
 
 
 def coming_secrets(endpoint: WebhookEndpoint) -> Secrets | None:
-    """Those that will be the newest once the site has taken its next response key into use."""
+    """Return the secrets that become current when the coordinator switches to its next response signing key.
+
+    Return None if no next key is configured.
+    """
     if settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"] is None:
         return None
     return secrets_of(endpoint, endpoint.secret_generation, "NEXT_RESPONSE_SIGNING_KEY")
 
 
 def signer_of(endpoint: WebhookEndpoint, now: datetime) -> Signer:
-    """With every secret that a consumer may have by now."""
-    site_key = SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
-    coming = coming_secrets(endpoint)
-    return Signer(site_key, (*valid_secrets(endpoint, now), *((coming,) if coming else ())))
+    """Return a signer with every secret that the receiver may be using: current, previous and upcoming."""
+    response_key = SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
+    upcoming = coming_secrets(endpoint)
+    return Signer(response_key, (*valid_secrets(endpoint, now), *((upcoming,) if upcoming else ())))

@@ -1,4 +1,4 @@
-"""Celery tasks: each takes an id and calls a service; all of them may run twice or not at all."""
+"""Celery tasks for webhooks. Each task is safe to run twice or to be lost."""
 
 import uuid
 
@@ -11,13 +11,13 @@ from webhooks.outbox import DELIVER
 
 @shared_task(name=DELIVER)
 def deliver(endpoint_id: str) -> None:
-    """Have what is due to an endpoint delivered."""
+    """Pass an endpoint to the thread pool that sends its due deliveries."""
     couriers.dispatch(uuid.UUID(endpoint_id))
 
 
 @shared_task(name="webhooks.tasks.sweep")
 def sweep() -> None:
-    """Ring for endpoints with due deliveries that nobody serves; announce nodes that came or went."""
+    """Enqueue unattended endpoints with due deliveries, and announce nodes that went online or offline."""
     for endpoint_id in selectors.due_endpoints():
         workers.call(DELIVER, str(endpoint_id))
     presence.announce_changes()

@@ -1,7 +1,8 @@
-"""One POST to a guarded address: total time and size capped, no redirects, no proxies, nothing decoded.
+"""The HTTP client for webhooks, with limits on total time and response size.
 
-A connection goes to an address that was vetted the moment before, and is used again while it stays open. TLS
-names and checks the host of the URL. http.client knows neither redirects nor proxies of the environment.
+It follows no redirects, uses no proxies and decompresses nothing. A connection goes to an IP address that has
+just passed the SSRF check, and is reused while it stays open. TLS verifies the host name in the URL. The
+client is built on `http.client`, which ignores redirects and the environment's proxy settings.
 """
 
 import functools
@@ -17,15 +18,17 @@ from typing import Any
 from webhooks.guard import Address, Refused, Target, resolve
 
 MAX_RESPONSE = 64 * 1024
-# What of an answer is kept for the log, characters.
+# This many characters of a response body are stored in the attempt log.
 _KEPT = 2048
 
 
 @dataclass(frozen=True)
 class Answer:
-    """What came of one POST. status: None where there was no answer, then `failure` says why in fixed words.
+    """The result of one POST.
 
-    retry_after: the header as it came; milliseconds: from the look-up of the name to the end of the answer.
+    If there was no response, `status` is None and `failure` gives the reason from a fixed set of texts.
+    `retry_after` is the raw Retry-After header. `milliseconds` is the time from the DNS lookup to the end of
+    the response.
     """
 
     status: int | None
@@ -36,9 +39,10 @@ class Answer:
 
 
 class Client:
-    """Sends to one target, over one connection as long as the other side keeps it.
+    """An HTTP client for one target, which reuses its connection for as long as the server allows.
 
-    timeout: seconds for a whole POST; tls: whom to trust, the system's authorities where it is None.
+    `timeout` is the limit in seconds for a whole POST. `tls` sets the trusted certificate authorities, and
+    defaults to those of the system.
     """
 
     def __init__(self, target: Target, *, timeout: float, tls: ssl.SSLContext | None = None) -> None:
@@ -48,15 +52,15 @@ class Client:
         self._connection: _Connection | None = None
 
     def post(self, body: bytes, headers: Mapping[str, str]) -> Answer:
-        """Send once; what the network or the other side does is in the answer and never raised."""
-        began = time.monotonic()
-        deadline = began + self._timeout
+        """Send one POST and return the result. Network and server failures are returned, never raised."""
+        started_at = time.monotonic()
+        deadline = started_at + self._timeout
         try:
             status, text, retry_after = self._send(body, headers, deadline)
         except (OSError, HTTPException, Refused, _TooLarge, ValueError) as error:
             self.close()
-            return Answer(None, failure=_failure(error), milliseconds=_since(began))
-        return Answer(status, body=text, retry_after=retry_after, milliseconds=_since(began))
+            return Answer(None, failure=_failure(error), milliseconds=_since(started_at))
+        return Answer(status, body=text, retry_after=retry_after, milliseconds=_since(started_at))
 
     def close(self) -> None:
         """Close the connection, if there is one."""
@@ -65,13 +69,14 @@ class Client:
         self._connection = None
 
     def _send(self, body: bytes, headers: Mapping[str, str], deadline: float) -> tuple[int, str, str]:
+        """POST on a reused or new connection, and return the status, body text and Retry-After header."""
         if self._connection is not None and not self._connection.idle():
             self.close()
         if self._connection is not None:
             try:
                 return self._exchange(self._connection, body, headers, deadline)
             except ConnectionError:
-                # The other side closed it at this very moment: no fault of this delivery.
+                # The server has just closed the idle connection, so retry on a new one.
                 self.close()
         connection = _Connection(self.target, resolve(self.target), deadline, self._tls)
         self._connection = connection
@@ -81,6 +86,7 @@ class Client:
     def _exchange(
         self, connection: "_Connection", body: bytes, headers: Mapping[str, str], deadline: float
     ) -> tuple[int, str, str]:
+        """Send the request on `connection`, and return the status, body text and Retry-After header."""
         connection.until(deadline)
         connection.request("POST", self.target.path, body=body, headers=dict(headers))
         response = connection.getresponse()
@@ -92,16 +98,19 @@ class Client:
         if response.getheader("Content-Encoding", "identity") == "identity":
             text = content.decode("utf-8", "replace").replace("\x00", "")[:_KEPT]
         else:
-            text = ""  # asked not to be encoded; unpacking it is what a bomb waits for
+            text = ""  # We asked for no compression, and decompressing could trigger a decompression bomb.
         return response.status, text, response.getheader("Retry-After", "")
 
 
 class _TooLarge(Exception):
-    """The answer is larger than anybody needs."""
+    """The error raised when a response body exceeds MAX_RESPONSE."""
 
 
 class _Timed:
-    """A socket that gives each receive only what is left until a deadline: dribbling gains nothing (W04)."""
+    """A socket mixin that gives each read only the time left until a deadline.
+
+    A server therefore cannot hold the connection by sending data slowly (W04).
+    """
 
     deadline = float("inf")
 
@@ -120,7 +129,7 @@ class _TlsSocket(_Timed, ssl.SSLSocket):
 
 
 class _Connection(HTTPConnection):
-    """Connects to an address that was vetted, whatever the host's name says by now (W02)."""
+    """An HTTP connection to already checked IP addresses, which prevents DNS rebinding (W02)."""
 
     sock: Any
 
@@ -137,7 +146,7 @@ class _Connection(HTTPConnection):
         sock = self._reach()
         if self._context is not None:
             try:
-                # One time-out for the whole handshake.
+                # This timeout covers the whole handshake.
                 sock.settimeout(_left(self._deadline))
                 self._context.sslsocket_class = _TlsSocket
                 sock = self._context.wrap_socket(sock, server_hostname=self.host)
@@ -148,12 +157,12 @@ class _Connection(HTTPConnection):
         self.until(self._deadline)
 
     def until(self, deadline: float) -> None:
-        """Let everything that is sent and received from now on end by then."""
+        """Set the deadline for all further sending and receiving."""
         self.sock.deadline = deadline
         self.sock.settimeout(_left(deadline))
 
     def idle(self) -> bool:
-        """Whether the connection is open and nothing has come that nobody asked for."""
+        """Return whether the connection is open and has received no unexpected data."""
         if self.sock is None:
             return False
         poll = select.poll()
@@ -161,7 +170,8 @@ class _Connection(HTTPConnection):
         return not poll.poll(0)
 
     def _reach(self) -> socket.socket:
-        failed: OSError = OSError("no address")
+        """Connect to the first address that accepts the connection. Raises the last OSError if none does."""
+        last_error: OSError = OSError("no address")
         for address in self._addresses:
             sock = _Socket(socket.AF_INET6 if address.version == 6 else socket.AF_INET)
             try:
@@ -170,32 +180,33 @@ class _Connection(HTTPConnection):
                 sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             except OSError as error:
                 sock.close()
-                failed = error
+                last_error = error
                 continue
             return sock
-        raise failed
+        raise last_error
 
 
 @functools.cache
 def _system_tls() -> ssl.SSLContext:
-    # Loading the authorities costs more than a delivery.
+    """Return the shared TLS context that trusts the system's certificate authorities."""
+    # The context is cached, because loading the certificates costs more than a delivery.
     return ssl.create_default_context()
 
 
 def _left(deadline: float) -> float:
-    """Seconds until the deadline. Raises TimeoutError."""
+    """Return the seconds until `deadline`. Raises TimeoutError if it has passed."""
     left = deadline - time.monotonic()
     if left <= 0:
         raise TimeoutError
     return left if left != float("inf") else 1e6
 
 
-def _since(began: float) -> int:
-    return int((time.monotonic() - began) * 1000)
+def _since(started_at: float) -> int:
+    return int((time.monotonic() - started_at) * 1000)
 
 
 def _failure(error: Exception) -> str:
-    """Why there was no answer, in our own words: an exception's text may hold what is in the URL (W12)."""
+    """Return a fixed description of the error. The exception's text could reveal parts of the URL (W12)."""
     match error:
         case Refused():
             return f"not sent: the URL {error}"

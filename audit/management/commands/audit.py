@@ -1,4 +1,4 @@
-"""manage.py audit (verify | export | checkpoint)"""
+"""The command `manage.py audit (verify | export | checkpoint)`."""
 
 import json
 import os
@@ -24,8 +24,8 @@ class Command(BaseCommand):
     help = "Check the audit log, write it out, or sign a checkpoint of it to be kept elsewhere."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        acts = parser.add_subparsers(dest="act", required=True)
-        verify = acts.add_parser(
+        subcommands = parser.add_subparsers(dest="act", required=True)
+        verify = subcommands.add_parser(
             "verify", help="name the first row that is not what it was; exit status 1 if any"
         )
         verify.add_argument(
@@ -35,8 +35,8 @@ class Command(BaseCommand):
         verify.add_argument(
             "--key", action="append", default=[], metavar="HEX", help="another key that signed checkpoints"
         )
-        acts.add_parser("export", help="the rows as JSON lines")
-        acts.add_parser("checkpoint", help="sign the newest row and print the checkpoint")
+        subcommands.add_parser("export", help="the rows as JSON lines")
+        subcommands.add_parser("checkpoint", help="sign the newest row and print the checkpoint")
 
     def handle(self, *args: Any, **options: Any) -> None:
         getattr(self, f"_{options['act']}")(options)
@@ -58,8 +58,8 @@ class Command(BaseCommand):
                 sequence, digest = walk(
                     _exported(options["file"]), sorted(checkpoints, key=lambda each: each.sequence)
                 )
-        except BrokenChain as broken:
-            raise CommandError(f"the log is broken at {broken}") from None
+        except BrokenChain as error:
+            raise CommandError(f"the log is broken at {error}") from None
         self.stdout.write(json.dumps({"rows": sequence, "head": digest}, indent=2))
 
     def _export(self, options: dict[str, Any]) -> None:
@@ -67,14 +67,14 @@ class Command(BaseCommand):
             for entry in selectors.entries():
                 self.stdout.write(json.dumps(asdict(entry), ensure_ascii=False, separators=(",", ":")))
         except BrokenPipeError:
-            # The reader went away; Python would complain again when it flushes at its end.
+            # The reader closed the pipe. Redirect stdout, or Python fails again when it flushes on exit.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
     def _checkpoint(self, options: dict[str, Any]) -> None:
         try:
             checkpoint = services.checkpoint()
-        except BrokenChain as broken:
-            raise CommandError(f"nothing was signed, the log is broken at {broken}") from None
+        except BrokenChain as error:
+            raise CommandError(f"nothing was signed, the log is broken at {error}") from None
         if checkpoint is None:
             raise CommandError("the log is empty")
         self.stdout.write(json.dumps(checkpoint.to_json(), indent=2))
@@ -97,6 +97,7 @@ def _read_checkpoint(name: str) -> Checkpoint:
 
 
 def _exported(name: str) -> Iterator[Entry]:
+    """Yield the entries of an exported audit log file. Raises CommandError."""
     try:
         with Path(name).open("rb") as lines:
             for number, line in enumerate(iter(lambda: lines.readline(_MAX_LINE_BYTES + 1), b""), start=1):

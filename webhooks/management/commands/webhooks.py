@@ -1,4 +1,4 @@
-"""manage.py webhooks (list | secret | rotate-secret | resend | test) ..."""
+"""The command `manage.py webhooks (list | secret | rotate-secret | resend | test)`."""
 
 from datetime import datetime
 from typing import Any
@@ -16,23 +16,23 @@ class Command(BaseCommand):
     help = "Look after webhook endpoints: their state and secrets, deliveries made again, test events."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        acts = parser.add_subparsers(dest="act", required=True)
-        listing = acts.add_parser("list")
-        secret = acts.add_parser("secret", help="what its deliveries are verified with")
-        rotate = acts.add_parser("rotate-secret")
-        again = acts.add_parser("resend", help="what the endpoint missed since a time")
-        test = acts.add_parser("test", help="deliver a test event to whoever subscribes to its type")
-        for each in (listing, secret, rotate, again, test):
-            each.add_argument("--organisation", required=True, help="its id")
-        for each in (secret, rotate, again):
-            each.add_argument("--endpoint", required=True, help="its id")
+        subcommands = parser.add_subparsers(dest="act", required=True)
+        listing = subcommands.add_parser("list")
+        secret = subcommands.add_parser("secret", help="what its deliveries are verified with")
+        rotate = subcommands.add_parser("rotate-secret")
+        resend = subcommands.add_parser("resend", help="what the endpoint missed since a time")
+        test = subcommands.add_parser("test", help="deliver a test event to whoever subscribes to its type")
+        for subparser in (listing, secret, rotate, resend, test):
+            subparser.add_argument("--organisation", required=True, help="its id")
+        for subparser in (secret, rotate, resend):
+            subparser.add_argument("--endpoint", required=True, help="its id")
         rotate.add_argument("--overlap-hours", type=int, default=24)
-        again.add_argument("--since", required=True, help="ISO 8601, with a time zone")
-        again.add_argument("--delivered", action="store_true", help="also what has arrived")
+        resend.add_argument("--since", required=True, help="ISO 8601, with a time zone")
+        resend.add_argument("--delivered", action="store_true", help="also what has arrived")
         test.add_argument("--type", required=True)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        acts = {
+        handlers = {
             "list": _list,
             "secret": _secret,
             "rotate-secret": _rotate_secret,
@@ -40,7 +40,7 @@ class Command(BaseCommand):
             "test": _test,
         }
         with service_errors():
-            print_json(self.stdout, **acts[options["act"]](options))
+            print_json(self.stdout, **handlers[options["act"]](options))
 
 
 def _list(options: dict[str, Any]) -> dict[str, Any]:
