@@ -1,4 +1,4 @@
-"""The app of people's accounts."""
+"""Django app configuration for user accounts and authentication."""
 
 from django.apps import AppConfig
 

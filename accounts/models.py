@@ -1,6 +1,7 @@
-"""How people prove who they are: passkeys, one-time codes, and what guessing costs.
+"""Authentication models: passkeys, TOTP secrets, login rate limits, recovery codes and SSO sessions.
 
-Changed by accounts.services only. Users are Django's; what they may do follows from vaults.Member.
+Only `accounts.services` changes these rows. Users are Django's standard users, and their permissions come
+from `vaults.models.Member`.
 """
 
 from typing import ClassVar
@@ -11,12 +12,16 @@ from django.utils import timezone
 
 
 class Passkey(models.Model):
-    """A registered passkey. credential: as wire.credential has it and it goes onto a holder's card."""
+    """A registered passkey.
+
+    `credential` holds the JSON form of `wire.credential.Credential`, which is also the form that is added to
+    a holder's card.
+    """
 
     user = models.ForeignKey(settings.AUTH_USER_MODEL, on_delete=models.CASCADE, related_name="passkeys")
-    credential_id = models.CharField(max_length=510, unique=True)  # lower-case hex
+    credential_id = models.CharField(max_length=510, unique=True)  # Lower-case hex.
     credential = models.JSONField()
-    # The authenticator's counter; one that falls is an alarm and no more (R9).
+    # The authenticator's signature counter. A decrease raises an alarm but does not block the passkey (R9).
     counter = models.PositiveBigIntegerField(default=0)
     created_at = models.DateTimeField(default=timezone.now)
     used_at = models.DateTimeField(null=True, blank=True)
@@ -26,7 +31,11 @@ class Passkey(models.Model):
 
 
 class OneTimeCodes(models.Model):
-    """A user's TOTP secret, sealed. last_step: the newest time step whose code was used: none works twice."""
+    """A user's TOTP secret for an authenticator app.
+
+    `sealed` is the encrypted secret. `last_step` is the latest time step whose code was used, which prevents
+    a code from being used twice.
+    """
 
     user = models.OneToOneField(
         settings.AUTH_USER_MODEL, on_delete=models.CASCADE, related_name="one_time_codes"
@@ -41,12 +50,12 @@ class OneTimeCodes(models.Model):
 
 
 class PendingChallenge(models.Model):
-    """A WebAuthn challenge that was given out and is good for one answer."""
+    """A WebAuthn challenge that has been issued and can be used once."""
 
-    challenge = models.CharField(max_length=64, unique=True)  # hex
+    challenge = models.CharField(max_length=64, unique=True)  # Hex.
     user = models.ForeignKey(
         settings.AUTH_USER_MODEL, null=True, on_delete=models.CASCADE, related_name="+"
-    )  # null: a login, before anybody is known
+    )  # Null for a login, because the user is not known yet.
     expires_at = models.DateTimeField(db_index=True)
 
     def __str__(self) -> str:
@@ -54,8 +63,10 @@ class PendingChallenge(models.Model):
 
 
 class LoginTries(models.Model):
-    """Tries to log in under one name or from one address since `began_at`; taken before each is judged, so
-    that many at once gain nothing."""
+    """The number of login attempts for one username or IP address since `began_at`.
+
+    An attempt is counted before its credentials are checked, so parallel attempts cannot exceed the limit.
+    """
 
     subject = models.CharField(max_length=200, unique=True)
     tries = models.PositiveIntegerField(default=1)
@@ -66,7 +77,10 @@ class LoginTries(models.Model):
 
 
 class RecoveryCode(models.Model):
-    """A one-time code from the shell that opens an account without keys; only its hash is kept."""
+    """A single-use code that lets a user without working credentials set a new password.
+
+    Only the hash of the code is stored.
+    """
 
     user = models.ForeignKey(settings.AUTH_USER_MODEL, on_delete=models.CASCADE, related_name="+")
     code_hash = models.CharField(max_length=64, unique=True)
@@ -82,7 +96,7 @@ class RecoveryCode(models.Model):
 
 
 class ProviderAccount(models.Model):
-    """Who a user is at the organisation's own provider (OpenID Connect): its names for both."""
+    """The link between a user and an identity (issuer and subject) at the OpenID Connect provider."""
 
     user = models.ForeignKey(
         settings.AUTH_USER_MODEL, on_delete=models.CASCADE, related_name="provider_accounts"
@@ -101,8 +115,11 @@ class ProviderAccount(models.Model):
 
 
 class ProviderSession(models.Model):
-    """A login through the provider; a session that it opened ends with the row. sid: what the provider calls
-    its own session, if it says; refresh_token: sealed, empty where it gave none."""
+    """A single sign-on (SSO) login. Deleting the row ends the Django session that the login opened.
+
+    `sid` is the identity provider's own session id, if it sent one. `refresh_token` is encrypted, and is
+    empty if the provider issued none.
+    """
 
     account = models.ForeignKey(ProviderAccount, on_delete=models.CASCADE, related_name="sessions")
     sid = models.CharField(max_length=255, blank=True)

@@ -1,4 +1,4 @@
-"""What a session of this site says beside who it is, and when it ends (A15)."""
+"""Login sessions, and the middleware that ends a session when its role or credential changes (A15)."""
 
 import time
 from collections.abc import Awaitable, Callable
@@ -16,7 +16,7 @@ from vaults.models import Member
 
 _AUTHENTICATED_AT, _PASSKEY, _CODES, _MEMBERSHIPS = "authenticated_at", "passkey", "codes", "memberships"
 _PROVIDER = "provider"
-# For acts that change how one logs in.
+# Sensitive actions, such as changing credentials, require a login within this many seconds.
 RECENT_S = 10 * 60
 
 
@@ -27,8 +27,11 @@ def begin(
     codes_id: int | None = None,
     provider_id: int | None = None,
 ) -> None:
-    """Open a session; passkey_id: the credential (hex) that opened it; codes_id: the code app that did, with
-    the password; provider_id: the login through the organisation's provider."""
+    """Log the user in, and store in the session which credential was used.
+
+    Pass `passkey_id` (the credential id in hex) for a passkey login, `codes_id` (the id of the TOTP row) for
+    a password login, or `provider_id` (the id of the `ProviderSession`) for an SSO login.
+    """
     auth.login(request, user, backend="django.contrib.auth.backends.ModelBackend")
     request.session[_AUTHENTICATED_AT] = int(time.time())
     request.session[_PASSKEY] = passkey_id
@@ -38,30 +41,31 @@ def begin(
 
 
 def is_open(request: HttpRequest) -> bool:
-    """Whether somebody logged in here, with a passkey or two factors."""
+    """Return whether the user logged in through this app, for example with a passkey or two factors."""
     return request.user.is_authenticated and _AUTHENTICATED_AT in request.session
 
 
 def is_recent(request: HttpRequest) -> bool:
+    """Return whether the user logged in within the last `RECENT_S` seconds."""
     return bool(time.time() - request.session.get(_AUTHENTICATED_AT, 0) < RECENT_S)
 
 
 def passkey_of(request: HttpRequest) -> str:
-    """The credential (hex) that opened the session, "" where a password did."""
+    """Return the credential id (hex) of the passkey that opened the session, or "" for other logins."""
     return str(request.session.get(_PASSKEY, ""))
 
 
 def codes_replaced(request: HttpRequest, codes_id: int) -> None:
-    """The person has shown a code of a new app here: a session that the former one opened hangs on this."""
+    """Bind the session to the user's new TOTP row, so that replacing the old row does not end it."""
     if request.session.get(_CODES) is not None:
         request.session[_CODES] = codes_id
 
 
 class EndWithRole:
-    """Ends the session of a user whose memberships or roles are others than when it began, or whose passkey
-    or code app that opened it is gone.
+    """Middleware that logs a user out if their memberships or roles have changed since the login.
 
-    Async-capable like all of the site's middleware; a request without a session cookie costs nothing.
+    It also logs the user out if the passkey, authenticator app or SSO session behind the login is gone. It is
+    async, like all of the coordinator's middleware, and does no work for a request without a session cookie.
     """
 
     async_capable = True
@@ -82,18 +86,19 @@ def _end_if_changed(request: HttpRequest) -> None:
     user: Any = request.user
     if not user.is_authenticated:
         return
-    now = _memberships(user)
-    # One that did not begin on our own login page is bound to what it finds first.
-    if request.session.setdefault(_MEMBERSHIPS, now) != now or _lost_its_key(request, user):
+    current_hash = _memberships(user)
+    # A session that did not start on our login page is bound to the roles that it is first seen with.
+    if request.session.setdefault(_MEMBERSHIPS, current_hash) != current_hash or _lost_its_key(request, user):
         auth.logout(request)
 
 
 def _lost_its_key(request: HttpRequest, user: User) -> bool:
-    """Whether what opened the session was taken away: whoever has it must be out as well."""
+    """Return whether the credential that opened the session was removed, which must also end the session."""
     if credential_id := passkey_of(request):
         return not user.passkeys.filter(credential_id=credential_id).exists()
     if (provider_id := request.session.get(_PROVIDER)) is not None:
-        from accounts.services import provider  # as long to load as all the rest
+        # Imported late, because it takes as long to load as everything else together.
+        from accounts.services import provider
 
         return not provider.holds(provider_id, user)
     codes_id = request.session.get(_CODES)
@@ -101,6 +106,7 @@ def _lost_its_key(request: HttpRequest, user: User) -> bool:
 
 
 def _memberships(user: User) -> str:
+    """Return a hash of the user's memberships, roles, staff flag and superuser flag."""
     rows = Member.objects.filter(user=user).order_by("pk").values_list("pk", "role")
     text = f"{user.is_staff} {user.is_superuser} {[(str(pk), role) for pk, role in rows]}"
     return sha256(text.encode()).hexdigest()

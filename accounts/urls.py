@@ -1,4 +1,4 @@
-"""Paths under /account/."""
+"""URL patterns under /account/."""
 
 from django.urls import path
 

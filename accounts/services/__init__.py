@@ -1,1 +1,1 @@
-"""What changes accounts: logging in, passkeys, one-time codes, recovery, and votes given with a passkey."""
+"""Account services: login, passkeys, TOTP, single sign-on, account recovery and passkey votes."""

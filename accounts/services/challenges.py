@@ -1,4 +1,4 @@
-"""WebAuthn challenges: random, short-lived, each good for one answer."""
+"""Random, short-lived, single-use WebAuthn challenges."""
 
 import secrets
 from datetime import timedelta
@@ -13,7 +13,7 @@ LIFETIME = timedelta(minutes=5)
 
 
 def give(user: User | None) -> bytes:
-    """A new challenge, 32 bytes. user: who may answer it; None for a login."""
+    """Create and return a 32-byte challenge that only `user` may use. Pass None for a login."""
     now, challenge = timezone.now(), secrets.token_bytes(32)
     PendingChallenge.objects.filter(expires_at__lte=now).delete()
     PendingChallenge.objects.create(challenge=challenge.hex(), user=user, expires_at=now + LIFETIME)
@@ -21,11 +21,14 @@ def give(user: User | None) -> bytes:
 
 
 def use_up(challenge: bytes, user: User | None) -> None:
-    """Take the challenge back. Raises AccountError where it was not given out, is used or is too old."""
+    """Delete a challenge so that it cannot be used again.
+
+    Raises AccountError if the challenge was not issued to `user`, was already used or has expired.
+    """
     pending = PendingChallenge.objects.filter(
         challenge=challenge.hex(), user=user, expires_at__gt=timezone.now()
     )
-    # Of two answers at once one deletes it.
+    # If two requests use the same challenge concurrently, only one of them deletes the row.
     deleted, _ = pending.delete()
     if deleted != 1:
         raise AccountError(400, "this page is too old: load it again", "challenge")

@@ -1,4 +1,4 @@
-"""Stopping a vault with a passkey, from any device: what it signs, and taking it (wire.freeze)."""
+"""Emergency freeze of a vault with a passkey, from any device. `wire.freeze` defines the signed statement."""
 
 import time
 from dataclasses import replace
@@ -26,19 +26,25 @@ from wire.passkey import PasskeyApproval, challenge
 
 
 def options(*, user: User, vault_id: str) -> dict[str, Any]:
-    """What the passkey is to sign, as navigator.credentials.get takes it. Raises AccountError."""
+    """Return the `navigator.credentials.get` options with which the user's passkey signs a freeze.
+
+    Raises AccountError.
+    """
     _, node, passkey = _holder(user, vault_id)
     now = time.time_ns() // 1_000_000
-    said = _said(vault_id, node, passkey, now)
+    fields = _said(vault_id, node, passkey, now)
     return {
-        **webauthn.asking(challenge(**said), passkey.credential["rp_id"], said["credential_id"]),
+        **webauthn.asking(challenge(**fields), passkey.credential["rp_id"], fields["credential_id"]),
         "time": now,
         "node_id": node.tss_node_id,
     }
 
 
 def freeze(*, user: User, vault_id: str, time_ms: int, node_id: str, answer: Json) -> str:
-    """Stop the vault; words for the person. Raises AccountError."""
+    """Verify the passkey's signature, freeze the vault and return a confirmation message for the user.
+
+    `time_ms` and `node_id` are the values that `options` returned. Raises AccountError.
+    """
     member, node, _ = _holder(user, vault_id, node_id)
     credential_id, client_data, authenticator_data, signature = webauthn.response(
         answer, "clientDataJSON", "authenticatorData", "signature"
@@ -52,10 +58,10 @@ def freeze(*, user: User, vault_id: str, time_ms: int, node_id: str, answer: Jso
         client_data=client_data,
         signature=signature,
     )
-    word = replace(_word(vault_id, node, time_ms), passkey=vote)
+    statement = replace(_word(vault_id, node, time_ms), passkey=vote)
     try:
-        counter = verify_passkey(vote, word.digest(), {node.tss_node_id: word.card})
-        services.freeze(actor=Actor.of_member(member), node=node, word=word)
+        counter = verify_passkey(vote, statement.digest(), {node.tss_node_id: statement.card})
+        services.freeze(actor=Actor.of_member(member), node=node, word=statement)
     except PasskeyError as error:
         raise AccountError(403, f"the passkey does not count: {error.message}") from None
     except ServiceError as error:
@@ -65,18 +71,23 @@ def freeze(*, user: User, vault_id: str, time_ms: int, node_id: str, answer: Jso
 
 
 def _holder(user: User, vault_id: str, node_id: str = "") -> tuple[Member, Node, Passkey]:
-    """The person as owner of a node with a share of the vault, and the passkey on its card used last."""
+    """Find a holder of the vault that the user owns and whose card lists one of the user's passkeys.
+
+    Return the user's membership, the node and the most recently used of those passkeys. Raises AccountError
+    404.
+    """
     nodes = freezes.holders(_vaults(vault_id)).filter(owner__role__in=VOTING_ROLES)
     for member in Member.objects.filter(user=user):
         for node in nodes.filter(owner=member, pk=node_id) if node_id else nodes.filter(owner=member):
-            listed = [each["id"] for each in node.holder_card["card"]["credentials"]]
-            found = list(Passkey.objects.filter(user=user, credential_id__in=listed))
-            if found:
-                return member, node, passkeys.newest(found)
+            card_credential_ids = [credential["id"] for credential in node.holder_card["card"]["credentials"]]
+            matching = list(Passkey.objects.filter(user=user, credential_id__in=card_credential_ids))
+            if matching:
+                return member, node, passkeys.newest(matching)
     raise AccountError(404, "you own no holder of this vault whose card has one of your passkeys")
 
 
 def _vaults(vault_id: str) -> "QuerySet[Vault]":
+    """Return a queryset with the one vault, or an empty queryset if `vault_id` is not a UUID."""
     try:
         return Vault.objects.filter(pk=UUID(vault_id))
     except ValueError:
@@ -84,10 +95,12 @@ def _vaults(vault_id: str) -> "QuerySet[Vault]":
 
 
 def _word(vault_id: str, node: Node, time_ms: int) -> Freeze:
+    """Return the unsigned freeze statement of a node."""
     return Freeze(vault_id, HolderCard.from_json(node.holder_card), time_ms, "")
 
 
 def _said(vault_id: str, node: Node, passkey: Passkey, time_ms: int) -> dict[str, Any]:
+    """Return the fields from which the WebAuthn challenge of a freeze is computed."""
     return {
         "digest": _word(vault_id, node, time_ms).digest(),
         "decision": APPROVE,

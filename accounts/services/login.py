@@ -1,4 +1,4 @@
-"""Who somebody is: a passkey, or a password and a one-time code."""
+"""User authentication with a passkey, or with a password and a TOTP code."""
 
 from typing import Any
 
@@ -19,33 +19,37 @@ _WRONG = "user name, password or code is not right; without a code app, use a pa
 
 
 def with_password(*, username: str, password: str, code: str, address: str) -> OneTimeCodes:
-    """The code app that logged in, with its user.
+    """Check a username, password and TOTP code, and return the matching TOTP row with its user.
 
-    Raises AccountError 403, or 429 while locked; which of the three was wrong nobody is told.
+    `address` is the client's IP address. Raises AccountError 403, which does not reveal which of the three
+    values was wrong, or 429 during a lockout.
     """
     username = User.normalize_username(username.strip())
-    if "\x00" in username:  # nobody's, and no text for the database
+    if "\x00" in username:  # No username contains NUL, and the database would reject it.
         raise AccountError(403, _WRONG)
     lockout.take_try(username=username, address=address)
     user = authenticate(username=username, password=password)
-    codes = one_time_codes.use(user=user, code=code) if isinstance(user, User) else None
-    if codes is None:
+    totp_device = one_time_codes.use(user=user, code=code) if isinstance(user, User) else None
+    if totp_device is None:
         if rationing.due(("login", username)):
             denied(f"name:{username[:100]}", "wrong password or code")
         raise AccountError(403, _WRONG)
     lockout.give_back(username=username, address=address)
-    record(codes.user, "login.password", address=address)
-    return codes
+    record(totp_device.user, "login.password", address=address)
+    return totp_device
 
 
 def request_options() -> dict[str, Any]:
-    """What navigator.credentials.get gets for a login: whichever passkey of this site the person chooses."""
+    """Return the `navigator.credentials.get` options for a login with any passkey of this coordinator."""
     rp_id, _ = webauthn.site()
     return webauthn.asking(challenges.give(None), rp_id)
 
 
 def with_passkey(*, answer: Json, address: str) -> Passkey:
-    """The passkey that logged in, with its user. Raises AccountError 400, 403, or 429 while locked."""
+    """Verify the browser's WebAuthn assertion, and return the matching passkey with its user.
+
+    `address` is the client's IP address. Raises AccountError 400 or 403, or 429 during a lockout.
+    """
     lockout.take_try(username=None, address=address)
     credential_id, client_data, authenticator_data, signature = webauthn.response(
         answer, "clientDataJSON", "authenticatorData", "signature"

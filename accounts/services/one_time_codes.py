@@ -1,4 +1,4 @@
-"""One-time codes (TOTP) as the second factor of a password."""
+"""Two-factor authentication (2FA): TOTP codes from an authenticator app, used together with a password."""
 
 import re
 import time
@@ -23,23 +23,26 @@ _BETWEEN_DIGITS = re.compile(r"[\W_]+")
 
 @dataclass(frozen=True)
 class Begun:
-    """A secret that counts once its first code has come. sealed: for the session that asked for it to keep;
-    address: otpauth://, for the person's app."""
+    """A new TOTP secret that becomes active once the user has entered its first code.
+
+    `sealed` is the encrypted secret, which the caller stores in the session. `address` is the otpauth:// URI
+    for the authenticator app.
+    """
 
     sealed: str
     address: str = field(repr=False)
 
 
 def begin(*, user: User) -> Begun:
-    """Make a secret; an app that is set up already goes on until `confirm`."""
+    """Generate a new TOTP secret. An existing authenticator app stays valid until `confirm` is called."""
     secret = pyotp.random_base32()
     record(user, "one_time_codes.begun")
-    address = pyotp.TOTP(secret).provisioning_uri(name=user.get_username(), issuer_name="Quorate")
-    return Begun(b64encode(_box().encrypt(secret.encode())).decode(), address)
+    uri = pyotp.TOTP(secret).provisioning_uri(name=user.get_username(), issuer_name="Quorate")
+    return Begun(b64encode(_box().encrypt(secret.encode())).decode(), uri)
 
 
 def confirm(*, user: User, sealed: str, code: str) -> OneTimeCodes:
-    """The app works: its codes count from now on, and those of the one before do no more.
+    """Activate the encrypted secret `sealed` if `code` is its current code, replacing any previous secret.
 
     Raises AccountError.
     """
@@ -49,17 +52,18 @@ def confirm(*, user: User, sealed: str, code: str) -> OneTimeCodes:
         raise invalid("code", "is not the app's present code")
     try:
         with transaction.atomic():
-            # A row of its own, so that the sessions end that the former app opened.
+            # Create a new row instead of updating, so that sessions opened with the previous app end.
             OneTimeCodes.objects.filter(user=user).delete()
             now = timezone.now()
             row = OneTimeCodes.objects.create(user=user, sealed=secret, last_step=step, confirmed_at=now)
             record(user, "one_time_codes.added")
-    except IntegrityError:  # somebody pressed the button twice
+    except IntegrityError:  # The form was submitted twice.
         raise invalid("code", "is used already") from None
     return row
 
 
 def remove(*, user: User) -> None:
+    """Delete the user's TOTP secret, if there is one."""
     with transaction.atomic():
         deleted, _ = OneTimeCodes.objects.filter(user=user).delete()
         if deleted:
@@ -67,26 +71,27 @@ def remove(*, user: User) -> None:
 
 
 def use(*, user: User, code: str) -> OneTimeCodes | None:
-    """The user's app, if the code is its and unused; it is used up then."""
+    """Mark a valid, unused TOTP code as used and return the user's TOTP row. Return None otherwise."""
     row = OneTimeCodes.objects.select_related("user").filter(user=user, confirmed_at__isnull=False).first()
     step = _step(bytes(row.sealed), code) if row else None
     if row is None or step is None:
         return None
-    fresh = OneTimeCodes.objects.filter(pk=row.pk, last_step__lt=step)
-    return row if fresh.update(last_step=step) == 1 else None
+    unused = OneTimeCodes.objects.filter(pk=row.pk, last_step__lt=step)
+    return row if unused.update(last_step=step) == 1 else None
 
 
 def _step(sealed: bytes, code: str) -> int | None:
-    """The time step whose code it is, if that is about now."""
+    """Return the time step that `code` belongs to, allowing one step of clock drift, or None if wrong."""
     try:
-        totp = pyotp.TOTP(_box().decrypt(sealed).decode())
+        generator = pyotp.TOTP(_box().decrypt(sealed).decode())
     except CryptoError:
-        return None  # sealed under a former SECRET_KEY: a recovery code helps
-    # Apps show it in groups of three, and people type it so.
+        # The secret was encrypted under an earlier SECRET_KEY, so the user needs a recovery code.
+        return None
+    # Apps show the code in groups of three digits, and users often type it that way.
     code = _BETWEEN_DIGITS.sub("", code)
     now = int(time.time()) // _STEP_S
     for step in (now, now - 1, now + 1):
-        if pyotp.utils.strings_equal(totp.at(step * _STEP_S), code):
+        if pyotp.utils.strings_equal(generator.at(step * _STEP_S), code):
             return step
     return None
 

@@ -1,4 +1,4 @@
-"""Passkeys of a person: registering, using, taking away."""
+"""Registration, removal and usage tracking of a user's passkeys."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -19,9 +19,9 @@ _TIMEOUT_MS = 300_000
 
 
 def creation_options(*, user: User) -> dict[str, Any]:
-    """What navigator.credentials.create gets, bytes in base64url."""
+    """Return the `navigator.credentials.create` options for a new passkey, with bytes in base64url."""
     rp_id, _ = webauthn.site()
-    known = [webauthn.encode(bytes.fromhex(each.credential_id)) for each in user.passkeys.all()]
+    existing_ids = [webauthn.encode(bytes.fromhex(each.credential_id)) for each in user.passkeys.all()]
     return {
         "publicKey": {
             "challenge": webauthn.encode(challenges.give(user)),
@@ -33,7 +33,7 @@ def creation_options(*, user: User) -> dict[str, Any]:
             },
             "pubKeyCredParams": [{"type": "public-key", "alg": alg} for alg in webauthn.ALGORITHMS],
             "authenticatorSelection": {"residentKey": "required", "userVerification": "required"},
-            "excludeCredentials": [{"type": "public-key", "id": each} for each in known],
+            "excludeCredentials": [{"type": "public-key", "id": each} for each in existing_ids],
             "attestation": "none",
             "timeout": _TIMEOUT_MS,
         }
@@ -41,7 +41,7 @@ def creation_options(*, user: User) -> dict[str, Any]:
 
 
 def register(*, user: User, label: str, answer: Json) -> Passkey:
-    """Keep a new passkey of the user. Raises AccountError."""
+    """Verify the browser's registration response and store the new passkey. Raises AccountError."""
     if not label.strip():
         raise invalid("label", "say how you call this passkey")
     _, client_data = webauthn.response(answer, "clientDataJSON")
@@ -63,9 +63,9 @@ def register(*, user: User, label: str, answer: Json) -> Passkey:
 
 
 def remove(*, user: User, passkey_id: int) -> None:
-    """Take a passkey away. On a holder's card it stays until the node's operator removes it there.
+    """Delete one of the user's passkeys. Raises AccountError 404.
 
-    Raises AccountError 404.
+    The passkey stays on a holder's card until the node's operator removes it there.
     """
     with transaction.atomic():
         passkey = Passkey.objects.filter(user=user, pk=passkey_id).first()
@@ -76,29 +76,30 @@ def remove(*, user: User, passkey_id: int) -> None:
 
 
 def newest(passkeys: Iterable[Passkey]) -> Passkey:
-    """Of some the one that was used last."""
+    """Return the passkey that was used last. A passkey that was never used counts from its creation."""
     return max(passkeys, key=lambda each: (each.used_at or each.created_at, each.pk))
 
 
 def used(passkey: Passkey, counter: int) -> None:
-    """Note the counter of a signature that was good; one that falls is an alarm (R9).
+    """Store the signature counter of a verified signature, and record an alarm if it decreased (R9).
 
-    Part of the caller's transaction, after everything else that it changes.
+    Call this inside the caller's transaction, after all its other changes.
     """
-    newer = Passkey.objects.filter(pk=passkey.pk, counter__lt=counter)
-    rose = newer.update(counter=counter, used_at=timezone.now())
-    # An authenticator without a counter says 0 always; the same signature again has the same one.
-    if not rose and counter < passkey.counter:
+    outdated = Passkey.objects.filter(pk=passkey.pk, counter__lt=counter)
+    increased = outdated.update(counter=counter, used_at=timezone.now())
+    # An authenticator without a counter always reports 0, and a resubmitted signature repeats its counter.
+    # Neither case is an alarm.
+    if not increased and counter < passkey.counter:
         record(
             passkey.user,
             "passkey.alarm",
             credential_id=passkey.credential_id,
             reason=f"its counter fell from {passkey.counter} to {counter}: there may be a copy of it",
         )
-    elif not rose:
+    elif not increased:
         Passkey.objects.filter(pk=passkey.pk).update(used_at=timezone.now())
 
 
 def user_handle(user: User) -> bytes:
-    """What an authenticator keeps to tell accounts apart; says nothing about the person."""
+    """Return the WebAuthn user handle, an opaque account id that contains no personal data."""
     return tagged_hash("quorate/user-handle/v1", str(user.pk).encode())

@@ -1,4 +1,4 @@
-"""Passwords: what a new one must be like, and changing one's own."""
+"""Password validation and password changes."""
 
 from django.contrib.auth.models import User
 from django.contrib.auth.password_validation import validate_password
@@ -12,7 +12,7 @@ from audit import rationing
 
 
 def check_new(user: User, password: str) -> None:
-    """Raises AccountError for a password that is too easily guessed."""
+    """Raise AccountError if the password fails Django's password validators."""
     try:
         validate_password(password, user)
     except ValidationError as error:
@@ -20,11 +20,12 @@ def check_new(user: User, password: str) -> None:
 
 
 def change(*, user: User, present: str, password: str, address: str) -> None:
-    """Give the user, who knows the present password, another one. Every session of theirs ends.
+    """Check the user's current password and set a new one, which ends all of the user's sessions.
 
-    Raises AccountError 400, 403, or 429 after too many tries.
+    `address` is the client's IP address. Raises AccountError 400 or 403, or 429 after too many attempts.
     """
-    # Counted apart from logins: strangers who lock the name must not keep its owner from a new password.
+    # These attempts are counted separately from logins. Otherwise an attacker who locks the username could
+    # stop its owner from changing the password.
     lockout.take_try(username=user.username, address=address, kind=lockout.PASSWORD)
     if not user.check_password(present):
         if rationing.due(("password", user.pk)):

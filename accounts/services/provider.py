@@ -1,7 +1,8 @@
-"""Logging in with the own provider of an organisation (OpenID Connect Core, Back-Channel Logout).
+"""Single sign-on (SSO) with the organisation's identity provider (OpenID Connect Core, Back-Channel Logout).
 
-It says who somebody is, and no more: what people may do follows from their memberships, and votes still take
-a passkey or a node. Whom it disables is out at once where it sends a logout, else within CHECK_EVERY.
+The provider only authenticates users. Permissions come from memberships, and votes still need a passkey or a
+node. A user who is disabled at the provider is logged out immediately if the provider sends a back-channel
+logout, and otherwise within `CHECK_EVERY`.
 """
 
 import logging
@@ -30,7 +31,7 @@ from audit import rationing
 logger = logging.getLogger(__name__)
 
 CHECK_EVERY = timedelta(minutes=5)
-# For so long a provider that does not answer is waited for.
+# A session stays valid for this long after its last successful check while the provider is unreachable.
 _PATIENCE = 3 * CHECK_EVERY
 _TIMEOUT_S = 5
 _SCOPE = "openid email offline_access"
@@ -39,26 +40,32 @@ _AWAY = "the provider of your organisation does not answer: try again, or log in
 
 
 def installed() -> str:
-    """What people call the provider, "" for none."""
+    """Return the display name of the identity provider, or "" if SSO is not configured."""
     return str(settings.OIDC["NAME"]) if settings.OIDC["ISSUER"] else ""
 
 
-def begin(request: HttpRequest, back: str) -> HttpResponse:
-    """Send the person there; back: the address to which the provider sends them. Raises AccountError 503."""
+def begin(request: HttpRequest, redirect_uri: str) -> HttpResponse:
+    """Redirect the user to the identity provider, which will send them back to `redirect_uri`.
+
+    Raises AccountError 503 if the provider is unreachable.
+    """
     try:
-        answer: HttpResponse = _client().authorize_redirect(request, back)
+        response: HttpResponse = _client().authorize_redirect(request, redirect_uri)
     except (RequestException, ValueError):
         raise AccountError(503, _AWAY) from None
-    return answer
+    return response
 
 
 def came_back(request: HttpRequest, address: str) -> ProviderSession:
-    """The login with which the provider sent the person back. Raises AccountError 403, 503."""
+    """Handle the provider's redirect after a login, and return the new SSO session.
+
+    `address` is the client's IP address. Raises AccountError 403 or 503.
+    """
     try:
         token = _client().authorize_access_token(request)
         claims = dict(token["userinfo"])
         if "email" not in claims:
-            # Many providers say there what the token leaves out (Core, section 5.4).
+            # Many providers omit the claim from the ID token and return it from UserInfo (Core, section 5.4).
             claims = dict(_client().userinfo(token=token)) | claims
     except (RequestException, ValueError):
         raise AccountError(503, _AWAY) from None
@@ -70,7 +77,7 @@ def came_back(request: HttpRequest, address: str) -> ProviderSession:
             denied(f"provider:{str(claims['sub'])[:100]}", "no account here has this address")
         raise AccountError(403, "nobody here has your address: ask an administrator to invite you")
     with transaction.atomic():
-        # No session lives as long.
+        # Delete stale rows. No session lasts as long as 30 days.
         account.sessions.filter(checked_at__lt=timezone.now() - timedelta(days=30)).delete()
         row = ProviderSession.objects.create(
             account=account,
@@ -82,14 +89,14 @@ def came_back(request: HttpRequest, address: str) -> ProviderSession:
 
 
 def holds(session_id: int, user: User) -> bool:
-    """Whether a login is still good. Asks the provider now and then."""
+    """Return whether an SSO session is still valid, checking with the provider once every `CHECK_EVERY`."""
     row = ProviderSession.objects.filter(pk=session_id, account__user=user).select_related("account").first()
     now = timezone.now()
     if row is None or row.account.issuer != settings.OIDC["ISSUER"]:
         return False
     if now - row.checked_at < CHECK_EVERY:
         return True
-    # Of requests at the same time one asks.
+    # Compare-and-swap, so that only one of several concurrent requests contacts the provider.
     if not ProviderSession.objects.filter(pk=row.pk, checked_at=row.checked_at).update(checked_at=now):
         return True
     try:
@@ -104,7 +111,10 @@ def holds(session_id: int, user: User) -> bool:
 
 
 def logged_out(token: str) -> None:
-    """The provider ends sessions by itself (Back-Channel Logout, section 2.6). Raises AccountError 400."""
+    """Verify a logout token and delete the SSO sessions that it names (Back-Channel Logout, section 2.6).
+
+    Raises AccountError 400 if the token is invalid.
+    """
     client = _client()
     try:
         keys = KeySet.import_key_set(client.fetch_jwk_set())
@@ -119,24 +129,28 @@ def logged_out(token: str) -> None:
         registry.validate(claims)
     except (JoseError, ValueError, RequestException) as error:
         raise AccountError(400, f"this is no logout token ({type(error).__name__})") from None
-    named = {name: str(claims[name]) for name in ("sub", "sid") if claims.get(name)}
-    if _LOGOUT not in (claims.get("events") or {}) or "nonce" in claims or not named:
+    identifiers = {name: str(claims[name]) for name in ("sub", "sid") if claims.get(name)}
+    if _LOGOUT not in (claims.get("events") or {}) or "nonce" in claims or not identifiers:
         raise AccountError(400, "this is no logout token")
     rows = ProviderSession.objects.filter(account__issuer=settings.OIDC["ISSUER"])
-    if "sub" in named:
-        rows = rows.filter(account__subject=named["sub"])
-    if "sid" in named:
-        rows = rows.filter(sid=named["sid"])
+    if "sub" in identifiers:
+        rows = rows.filter(account__subject=identifiers["sub"])
+    if "sid" in identifiers:
+        rows = rows.filter(sid=identifiers["sid"])
     rows.delete()
 
 
 def _account(claims: Any) -> ProviderAccount | None:
-    """Whose it is: by its subject, the first time by an address that the provider has verified."""
+    """Return the account for the token's subject, or None if there is no such account.
+
+    On the first login, link the subject to the only active user who has its e-mail address, provided that the
+    identity provider has verified the address.
+    """
     issuer, subject = settings.OIDC["ISSUER"], str(claims["sub"])
-    known = ProviderAccount.objects.filter(issuer=issuer, subject=subject).select_related("user").first()
+    existing = ProviderAccount.objects.filter(issuer=issuer, subject=subject).select_related("user").first()
     email = str(claims.get("email", ""))
-    if known is not None or not email or claims.get("email_verified") is not True:
-        return known
+    if existing is not None or not email or claims.get("email_verified") is not True:
+        return existing
     users = list(User.objects.filter(email__iexact=email, is_active=True)[:2])
     if len(users) != 1:
         return None
@@ -147,18 +161,18 @@ def _account(claims: Any) -> ProviderAccount | None:
 
 
 def _ask_again(row: ProviderSession) -> bool:
-    """Whether the provider still gives tokens for this login."""
+    """Return whether the provider still accepts the session's refresh token, and store a rotated token."""
     refresh_token = _box().decrypt(bytes(row.refresh_token)).decode() if row.refresh_token else ""
     client = _client()
     if not refresh_token:
-        # Then only a logout could tell.
+        # Without a refresh token, only a back-channel logout can report that the user was disabled.
         return bool(client.load_server_metadata().get("backchannel_logout_supported"))
     try:
         token = client.fetch_access_token(grant_type="refresh_token", refresh_token=refresh_token, scope="")
     except OAuthError:
         return False
-    if fresh := token.get("refresh_token"):
-        ProviderSession.objects.filter(pk=row.pk).update(refresh_token=_sealed(fresh))
+    if new_token := token.get("refresh_token"):
+        ProviderSession.objects.filter(pk=row.pk).update(refresh_token=_sealed(new_token))
     return True
 
 
@@ -171,6 +185,7 @@ def _box() -> Any:
 
 
 def _client() -> Any:
+    """Return the cached Authlib client for the configured identity provider."""
     return _registered(*(settings.OIDC[name] for name in ("ISSUER", "CLIENT_ID", "CLIENT_SECRET")))
 
 

@@ -1,4 +1,4 @@
-"""Audit rows about people's accounts."""
+"""Audit log entries for account events and refused logins."""
 
 from typing import Any
 
@@ -8,10 +8,13 @@ from audit import services as audit
 
 
 def record(user: User, act: str, **detail: Any) -> None:
-    """Append what the user did or what happened to the account; call it last in the transaction."""
+    """Append an event about the user's account to the audit log. Call this last in the transaction."""
     audit.record(actor=f"user:{user.pk}", act=act, subject=f"user:{user.pk}", detail=detail)
 
 
-def denied(subject: str, why: str) -> None:
-    """Append a login that was refused; subject: what was tried, never a secret."""
-    audit.record(actor="anonymous", act="login.denied", subject=subject, detail={"reason": why})
+def denied(subject: str, reason: str) -> None:
+    """Append a refused login to the audit log.
+
+    `subject` identifies what was tried, such as a username, and must never contain a secret.
+    """
+    audit.record(actor="anonymous", act="login.denied", subject=subject, detail={"reason": reason})

@@ -1,4 +1,7 @@
-"""A way in for who has no key yet or lost all: a one-time code, made by whoever runs the site."""
+"""Account recovery: single-use codes for users who have no credentials yet or have lost them all.
+
+The coordinator's operator or an organisation's administrator creates the code.
+"""
 
 import secrets
 from datetime import timedelta
@@ -19,7 +22,10 @@ LIFETIME = timedelta(hours=1)
 
 
 def make_code(*, actor: Actor, user: User) -> str:
-    """A code for one use within the hour; the ones before do no more. It is returned once."""
+    """Create a recovery code that is valid for one hour, and invalidate the user's earlier codes.
+
+    Only its hash is stored, so the code cannot be retrieved again.
+    """
     code = secrets.token_urlsafe(24)
     now = timezone.now()
     with transaction.atomic():
@@ -29,15 +35,19 @@ def make_code(*, actor: Actor, user: User) -> str:
     return code
 
 
-def link(site: str, code: str) -> str:
-    """What opens the page with the code in it. What follows "#" reaches no server and no log."""
-    return f"{site}/account/recover#{code}"
+def link(base_url: str, code: str) -> str:
+    """Return the URL of the recovery page with the code filled in.
+
+    The code is in the URL fragment, which browsers do not send, so it appears in no server log.
+    """
+    return f"{base_url}/account/recover#{code}"
 
 
 def recover(*, code: str, password: str, address: str) -> User:
-    """Set a new password, take away passkeys and one-time codes that may be in other hands, and let in.
+    """Redeem a recovery code, set a new password and return the user.
 
-    Raises AccountError.
+    The user's passkeys and TOTP secret are deleted because they may be compromised. `address` is the client's
+    IP address. Raises AccountError.
     """
     lockout.take_try(username=None, address=address)
     rows = RecoveryCode.objects.select_related("user")
@@ -61,5 +71,6 @@ def recover(*, code: str, password: str, address: str) -> User:
 
 
 def _hash(code: str) -> str:
-    # 192 random bits: a plain hash cannot be searched. Letters wrap it.
+    # The code has 192 random bits, so an unsalted fast hash is safe. Whitespace is removed because e-mail
+    # programs may wrap the code.
     return sha256("".join(code.split()).encode()).hexdigest()

@@ -1,4 +1,4 @@
-"""Secrets of accounts in the database: sealed under the site's key, each kind under one of its own."""
+"""Encryption of account secrets at rest, with keys derived from `SECRET_KEY`."""
 
 from django.conf import settings
 from django.utils.encoding import force_bytes
@@ -8,4 +8,5 @@ from mpc.encoding import tagged_hash
 
 
 def box(tag: str) -> SecretBox:
+    """Return the cipher for one kind of secret. Each `tag` derives a separate key."""
     return SecretBox(tagged_hash(tag, force_bytes(settings.SECRET_KEY)))

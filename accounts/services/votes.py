@@ -1,4 +1,4 @@
-"""Votes that people give for their holders with a passkey (R9): what to sign, and taking it."""
+"""Passkey votes, with which users approve or reject requests on behalf of their holders (R9)."""
 
 import time
 from dataclasses import dataclass
@@ -29,7 +29,7 @@ from wire.fields import WireError
 from wire.identity import HolderCard
 from wire.passkey import MAX_REASON, PasskeyApproval, challenge
 
-# R33: of what a node writes to its holder.
+# The length of the confirmation code that a node sends to its holder (R33).
 CODE_DIGITS = 6
 _RECEIPT_TAG = "quorate/receipt/v1"
 _STATUS = {
@@ -51,7 +51,7 @@ _WITH_THE_NODE = "Your node has it. What it says stands here in a moment."
 
 @dataclass(frozen=True)
 class Seat:
-    """A holder for which the person may vote in a request."""
+    """A holder node for which a member may vote on a request."""
 
     request: TssRequest
     member: Member
@@ -68,28 +68,29 @@ def options(
     credential_id: str,
     opened_by: str,
 ) -> dict[str, Any]:
-    """What the passkey is to sign, as navigator.credentials.get takes it.
+    """Return the `navigator.credentials.get` options with which the user's passkey signs a vote.
 
-    node_id, credential_id (hex): "" leaves the choice to us: the first holder that has not voted, the passkey
-    that opened the session or was used last. Raises AccountError.
+    If `node_id` is "", the first of the user's holders that has not voted is chosen. If `credential_id` (hex)
+    is "", the passkey that opened the session (`session_credential_id`) is chosen, or else the most recently
+    used passkey. Raises AccountError.
     """
     _check_reason(reason)
-    seat = _seat(user, request_id, node_id, decision)
-    passkey = _passkey_for(seat, user, credential_id or opened_by, chosen=bool(credential_id))
+    holder = _seat(user, request_id, node_id, decision)
+    passkey = _passkey_for(holder, user, credential_id or opened_by, chosen=bool(credential_id))
     now = time.time_ns() // 1_000_000
-    said: dict[str, Any] = {
-        "digest": bytes.fromhex(seat.request.digest),
+    fields: dict[str, Any] = {
+        "digest": bytes.fromhex(holder.request.digest),
         "decision": decision,
-        "node_id": seat.node.tss_node_id,
+        "node_id": holder.node.tss_node_id,
         "credential_id": bytes.fromhex(passkey.credential_id),
         "time": now,
         "reason": reason,
     }
     return {
-        **webauthn.asking(challenge(**said), passkey.credential["rp_id"], said["credential_id"]),
-        "digest": seat.request.digest,
+        **webauthn.asking(challenge(**fields), passkey.credential["rp_id"], fields["credential_id"]),
+        "digest": holder.request.digest,
         "time": now,
-        "node_id": seat.node.tss_node_id,
+        "node_id": holder.node.tss_node_id,
     }
 
 
@@ -104,28 +105,30 @@ def vote(
     answer: Json,
     code: str = "",
 ) -> dict[str, str]:
-    """Take the vote; the request's state afterwards and words for the person.
+    """Verify and record a passkey vote. Return the request's new state, a message and the node's id.
 
-    code: what the holder's node wrote to the person, if it did (R33); kept nowhere. Raises AccountError.
+    `time_ms` and `node_id` are the values that `options` returned. `code` is the confirmation code that the
+    holder's node sent to the user, if any (R33). The code is relayed to the node and is not stored. Raises
+    AccountError.
     """
     _check_reason(reason)
-    seat = _seat(user, request_id, node_id, decision)
+    holder = _seat(user, request_id, node_id, decision)
     code = _read_code(code) if code else ""
     credential_id, client_data, authenticator_data, signature = webauthn.response(
         answer, "clientDataJSON", "authenticatorData", "signature"
     )
     passkey = Passkey.objects.filter(user=user, credential_id=credential_id.hex()).first()
     if passkey is None:
-        raise _denied(seat, AccountError(403, "this passkey is not one of your account", "credential"))
+        raise _denied(holder, AccountError(403, "this passkey is not one of your account", "credential"))
     if not abs(time.time_ns() // 1_000_000 - time_ms) <= webauthn.MAX_AGE_MS:
-        raise _denied(seat, AccountError(403, "this is too old: press the button again", "time"))
+        raise _denied(holder, AccountError(403, "this is too old: press the button again", "time"))
     try:
-        given = PasskeyApproval.from_json(
+        approval = PasskeyApproval.from_json(
             {
                 "v": 1,
-                "digest": seat.request.digest,
+                "digest": holder.request.digest,
                 "decision": decision,
-                "node_id": seat.node.tss_node_id,
+                "node_id": holder.node.tss_node_id,
                 "credential_id": credential_id.hex(),
                 "time": time_ms,
                 "reason": reason,
@@ -135,12 +138,12 @@ def vote(
             },
             "vote",
         )
-        if _card(seat).credential(credential_id) is None:
-            return _vote_on_the_node(seat, passkey, given, code)
+        if _card(holder).credential(credential_id) is None:
+            return _vote_on_the_node(holder, passkey, approval, code)
         passkey_votes.vote(
-            actor=Actor.of_member(seat.member),
-            node=seat.node,
-            value=given.to_json(),
+            actor=Actor.of_member(holder.member),
+            node=holder.node,
+            value=approval.to_json(),
             then=lambda counter: passkeys.used(passkey, counter),
         )
     except ItemRefused as error:
@@ -148,81 +151,84 @@ def vote(
     except WireError as error:
         raise invalid(error.field.removeprefix("vote."), error.message) from None
     if code:
-        _hand_over(seat, code)
-    seat.request.refresh_from_db()
-    return {"state": seat.request.state, "message": _SAID[decision], "node_id": seat.node.tss_node_id}
+        _hand_over(holder, code)
+    holder.request.refresh_from_db()
+    return {"state": holder.request.state, "message": _SAID[decision], "node_id": holder.node.tss_node_id}
 
 
-def _vote_on_the_node(seat: Seat, passkey: Passkey, given: PasskeyApproval, code: str) -> dict[str, str]:
-    """A passkey that the request's roster lacks, for it is older: it counts on the holder's own node alone.
+def _vote_on_the_node(holder: Seat, passkey: Passkey, approval: PasskeyApproval, code: str) -> dict[str, str]:
+    """Verify a vote by a passkey that is newer than the request's roster, and relay it to the holder's node.
 
-    A rejection that node obeys at once, an approval together with its code (R13, R33).
+    Only the holder's own node accepts such a vote. It acts on a rejection immediately, and on an approval
+    only together with its confirmation code (R13, R33).
     """
-    if given.decision == Decision.APPROVE and not code:
+    if approval.decision == Decision.APPROVE and not code:
         raise invalid("code", "this passkey is newer than the group's shares: type the code from your node")
-    cards = {given.node_id: HolderCard.from_json(seat.node.holder_card)}
+    cards = {approval.node_id: HolderCard.from_json(holder.node.holder_card)}
     try:
-        counter = check_passkey(given, intent_of(seat.request.intent), given.digest, cards)
+        counter = check_passkey(approval, intent_of(holder.request.intent), approval.digest, cards)
     except PasskeyError as error:
         raise _denied(
-            seat, AccountError(403, f"the passkey's vote does not count: {error.message}")
+            holder, AccountError(403, f"the passkey's vote does not count: {error.message}")
         ) from None
     passkeys.used(passkey, counter)
-    _hand_over(seat, code, given)
-    return {"state": seat.request.state, "message": _WITH_THE_NODE, "node_id": seat.node.tss_node_id}
+    _hand_over(holder, code, approval)
+    return {"state": holder.request.state, "message": _WITH_THE_NODE, "node_id": holder.node.tss_node_id}
 
 
-def _card(seat: Seat) -> HolderCard:
-    """The holder's, as the request's roster has it."""
-    return cards_of(seat.request)[seat.node.tss_node_id]
+def _card(holder: Seat) -> HolderCard:
+    """Return the holder's card as it appears in the request's roster."""
+    return cards_of(holder.request)[holder.node.tss_node_id]
 
 
 def _read_code(code: str) -> str:
+    """Return the digits of a confirmation code without whitespace. Raises AccountError."""
     digits = "".join(code.split())
     if not (digits.isascii() and digits.isdigit() and len(digits) == CODE_DIGITS):
         raise invalid("code", f"the code has {CODE_DIGITS} digits")
     return digits
 
 
-def _hand_over(seat: Seat, code: str, vote: PasskeyApproval | None = None) -> None:
+def _hand_over(holder: Seat, code: str, vote: PasskeyApproval | None = None) -> None:
+    """Relay a confirmation code and an optional vote to the holder's node. Raises AccountError 503."""
     try:
-        codes.hand_over(seat.node, seat.request.digest, code, vote)
+        codes.hand_over(holder.node, holder.request.digest, code, vote)
     except ServiceError as error:
         raise AccountError(503, error.message) from None
 
 
 def pass_on(*, user: User, request_id: str, code: str, node_id: str) -> str:
-    """Give the node another code for a passkey's vote that it has; words for the person.
+    """Relay a confirmation code for an earlier passkey approval to the node, and return a message.
 
     Raises AccountError.
     """
-    seats = _seats(user, request_id, node_id)
+    holders = _seats(user, request_id, node_id)
     code = _read_code(code)
-    voted = {"request": seats[0].request, "kind": SignedBy.PASSKEY, "decision": Decision.APPROVE}
-    nodes = set(Approval.objects.filter(**voted).values_list("node", flat=True))
-    seat = next((each for each in seats if each.node.pk in nodes), None)
-    if seat is None:
+    approval_filter = {"request": holders[0].request, "kind": SignedBy.PASSKEY, "decision": Decision.APPROVE}
+    nodes = set(Approval.objects.filter(**approval_filter).values_list("node", flat=True))
+    holder = next((each for each in holders if each.node.pk in nodes), None)
+    if holder is None:
         raise AccountError(409, "approve with your passkey first: the code counts together with it")
-    _hand_over(seat, code)
+    _hand_over(holder, code)
     return _WITH_THE_NODE
 
 
 def receipt(*, user: User, request_id: str, node_id: str) -> dict[str, Any]:
-    """The person's vote as this site took it, signed by the key that signs API answers.
+    """Return a receipt for the user's latest passkey vote, signed with the API response signing key.
 
     Raises AccountError.
     """
-    seats = _seats(user, request_id, node_id)
+    holders = _seats(user, request_id, node_id)
     rows = Approval.objects.filter(
-        request=seats[0].request, kind=SignedBy.PASSKEY, node__in=[each.node for each in seats]
+        request=holders[0].request, kind=SignedBy.PASSKEY, node__in=[each.node for each in holders]
     )
     row = rows.order_by("-received_at").first()
     if row is None:
         raise AccountError(404, "no passkey has voted for your holder in this request")
     body: dict[str, Any] = {
         "v": 1,
-        "request_id": seats[0].request.id,
-        "digest": seats[0].request.digest,
+        "request_id": holders[0].request.id,
+        "digest": holders[0].request.digest,
         "decision": row.decision,
         "received": int(row.received_at.timestamp() * 1000),
         "vote": row.signed,
@@ -233,7 +239,11 @@ def receipt(*, user: User, request_id: str, node_id: str) -> dict[str, Any]:
 
 
 def _seats(user: User, request_id: str, node_id: str) -> list[Seat]:
-    """The holders for which the person may speak. Raises AccountError 404: others learn nothing (P08)."""
+    """Return the user's holders that vote on the request, or only `node_id` if it is given.
+
+    Raises AccountError 403 if there are none. Raises 404 if the user has no voting role in the request's
+    organisation, so that outsiders cannot tell whether the request exists (P08).
+    """
     request = TssRequest.objects.filter(pk=request_id).first()
     members = Member.objects.filter(user=user, role__in=VOTING_ROLES).select_related("organisation")
     member = members.filter(organisation=request.organisation_id).first() if request else None
@@ -242,38 +252,46 @@ def _seats(user: User, request_id: str, node_id: str) -> list[Seat]:
     nodes = Node.objects.filter(owner=member, votes__request=request).order_by("votes__pk")
     if node_id:
         nodes = nodes.filter(pk=node_id)
-    seats = [Seat(request, member, node) for node in nodes]
-    if not seats:
+    holders = [Seat(request, member, node) for node in nodes]
+    if not holders:
         raise AccountError(403, "you own no holder that votes in this request", "node_id" if node_id else "")
-    return seats
+    return holders
 
 
 def _seat(user: User, request_id: str, node_id: str, decision: str) -> Seat:
-    """The one that votes next: of several the first whose passkey has not spoken, or has, to withdraw."""
-    seats = _seats(user, request_id, node_id)
+    """Choose which of the user's holders casts the next vote.
+
+    This is the first holder without a passkey vote or, for a withdrawal, the first holder with one.
+    """
+    holders = _seats(user, request_id, node_id)
     voted = set(
-        Approval.objects.filter(request=seats[0].request, kind=SignedBy.PASSKEY).values_list(
+        Approval.objects.filter(request=holders[0].request, kind=SignedBy.PASSKEY).values_list(
             "node", flat=True
         )
     )
-    takes_back = decision == Decision.WITHDRAW
-    return next((each for each in seats if (each.node.pk in voted) == takes_back), seats[0])
+    is_withdrawal = decision == Decision.WITHDRAW
+    return next((each for each in holders if (each.node.pk in voted) == is_withdrawal), holders[0])
 
 
-def _passkey_for(seat: Seat, user: User, preferred: str, *, chosen: bool) -> Passkey:
-    # The roster's may be as old as the group's shares.
-    cards = (_card(seat), HolderCard.from_json(seat.node.holder_card))
-    own = [Passkey.objects.filter(user=user, credential_id__in=_ids(card)) for card in cards]
-    usable = list(own[0]) or list(own[1])
+def _passkey_for(holder: Seat, user: User, preferred: str, *, chosen: bool) -> Passkey:
+    """Return the user's passkey `preferred` if it is on the holder's card, or else the most recently used
+    one.
+
+    If the user picked the passkey explicitly (`required`), there is no fallback. Raises AccountError.
+    """
+    # The card in the roster may be as old as the group's shares, so fall back to the current card.
+    cards = (_card(holder), HolderCard.from_json(holder.node.holder_card))
+    passkeys_by_card = [Passkey.objects.filter(user=user, credential_id__in=_ids(card)) for card in cards]
+    usable = list(passkeys_by_card[0]) or list(passkeys_by_card[1])
     if not usable:
         raise AccountError(
             409,
             "none of your passkeys is on your holder's card: add one on the node (card add-passkey)",
         )
-    found = next((each for each in usable if each.credential_id == preferred), None)
-    if found is None and chosen:
+    match = next((each for each in usable if each.credential_id == preferred), None)
+    if match is None and chosen:
         raise AccountError(403, "this passkey is not on the holder's card", "credential_id")
-    return found or passkeys.newest(usable)
+    return match or passkeys.newest(usable)
 
 
 def _ids(card: HolderCard) -> list[str]:
@@ -289,12 +307,13 @@ def _check_reason(reason: str) -> None:
         raise invalid("reason", error.message) from None
 
 
-def _denied(seat: Seat, error: AccountError) -> AccountError:
-    if rationing.due((seat.member.pk, seat.request.pk, error.message)):
-        Actor.of_member(seat.member).did(
+def _denied(holder: Seat, error: AccountError) -> AccountError:
+    """Record a refused vote in the audit log, with throttling, and return `error` for the caller to raise."""
+    if rationing.due((holder.member.pk, holder.request.pk, error.message)):
+        Actor.of_member(holder.member).did(
             "denied",
-            f"tss_request:{seat.request.id}",
+            f"tss_request:{holder.request.id}",
             {"reason": error.message},
-            seat.request.organisation_id,
+            holder.request.organisation_id,
         )
     return error

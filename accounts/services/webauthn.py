@@ -1,4 +1,4 @@
-"""What browsers send for passkeys, read and checked."""
+"""Parsing and validation of the WebAuthn data that browsers exchange for passkeys."""
 
 import base64
 from typing import Any, cast
@@ -16,25 +16,25 @@ from wire.canonical import CanonicalError, Json, parse_json
 from wire.credential import EDDSA, ES256, RS256, RSA_EXPONENT, Credential
 from wire.fields import WireError
 
-# COSE's numbers of ES256, EdDSA and RS256, the preferred first.
+# The COSE identifiers of ES256, EdDSA and RS256, in order of preference.
 ALGORITHMS = (-7, -8, -257)
 _MAX_TEXT = 16_384
-# P17: a signature is asked for and given at once; an older one is asked for again.
+# A signature must arrive soon after it was requested. After this time the user must sign again (P17).
 MAX_AGE_MS = 5 * 60 * 1000
 
 
 def site() -> tuple[str, tuple[str, ...]]:
-    """rp_id and exact origins of this site (settings)."""
+    """Return the configured WebAuthn relying party id and its exact allowed origins."""
     return settings.WEBAUTHN_RP_ID, tuple(sorted(settings.WEBAUTHN_ORIGINS))
 
 
 def encode(data: bytes) -> str:
-    """Base64url without padding, as WebAuthn's JSON has bytes."""
+    """Encode bytes as base64url without padding, which is how WebAuthn represents them in JSON."""
     return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
 def decode(text: Json, field: str) -> bytes:
-    """Raises AccountError that names the field."""
+    """Decode unpadded base64url text. Raises AccountError for `field` if the text is invalid."""
     if not isinstance(text, str) or len(text) > _MAX_TEXT:
         raise invalid(field, "must be base64url text")
     try:
@@ -44,50 +44,61 @@ def decode(text: Json, field: str) -> bytes:
 
 
 def asking(challenge: bytes, rp_id: str, *credential_ids: bytes) -> dict[str, Any]:
-    """What navigator.credentials.get takes. credential_ids: none leaves the choice to the person."""
+    """Return the options for `navigator.credentials.get`.
+
+    Without `credential_ids`, the user may choose any passkey.
+    """
     return {
         "publicKey": {
             "challenge": encode(challenge),
             "rpId": rp_id,
-            "allowCredentials": [{"type": "public-key", "id": encode(each)} for each in credential_ids],
+            "allowCredentials": [
+                {"type": "public-key", "id": encode(credential_id)} for credential_id in credential_ids
+            ],
             "userVerification": "required",
             "timeout": MAX_AGE_MS,
         }
     }
 
 
-def response(answer: Json, *names: str) -> tuple[bytes, ...]:
-    """Credential id and the named parts of a PublicKeyCredential as JSON. Raises AccountError."""
-    if not isinstance(answer, dict) or not isinstance(answer.get("response"), dict):
+def response(credential_json: Json, *names: str) -> tuple[bytes, ...]:
+    """Return the credential id and the named response fields of a PublicKeyCredential in JSON form.
+
+    Raises AccountError.
+    """
+    if not isinstance(credential_json, dict) or not isinstance(credential_json.get("response"), dict):
         raise invalid("credential", "must be the browser's answer")
-    parts = (decode(answer["response"].get(name), f"credential.response.{name}") for name in names)
-    return decode(answer.get("rawId"), "credential.rawId"), *parts
+    parts = (decode(credential_json["response"].get(name), f"credential.response.{name}") for name in names)
+    return decode(credential_json.get("rawId"), "credential.rawId"), *parts
 
 
 def challenge_in(client_data: bytes) -> bytes:
-    """The challenge that the browser answered; what else is said there is judged later."""
+    """Return the challenge from clientDataJSON. The other fields are verified later."""
     try:
-        said = parse_json(client_data, max_bytes=_MAX_TEXT)
+        parsed = parse_json(client_data, max_bytes=_MAX_TEXT)
     except CanonicalError:
-        said = None
-    if not isinstance(said, dict):
+        parsed = None
+    if not isinstance(parsed, dict):
         raise invalid("credential.response.clientDataJSON", "must be an object")
-    return decode(said.get("challenge"), "credential.response.clientDataJSON.challenge")
+    return decode(parsed.get("challenge"), "credential.response.clientDataJSON.challenge")
 
 
-def registered(answer: Json, challenge: bytes, label: str) -> Credential:
-    """The new credential of a registration, checked against this site. Raises AccountError."""
+def registered(credential_json: Json, challenge: bytes, label: str) -> Credential:
+    """Verify a registration response against this relying party, and return the new credential.
+
+    Raises AccountError.
+    """
     rp_id, origins = site()
-    response(answer, "clientDataJSON", "attestationObject")
+    response(credential_json, "clientDataJSON", "attestationObject")
     server = Fido2Server(
         PublicKeyCredentialRpEntity(id=rp_id, name="Quorate"), verify_origin=lambda origin: origin in origins
     )
     state = {"challenge": encode(challenge), "user_verification": "required"}
     try:
-        parsed = cast(RegistrationResponse, RegistrationResponse.from_dict(answer))
+        parsed = cast(RegistrationResponse, RegistrationResponse.from_dict(credential_json))
         data = server.register_complete(state, parsed).credential_data
     except (ValueError, TypeError, KeyError, AttributeError, AssertionError, IndexError) as error:
-        # Its parsers raise whatever a malformed answer makes them raise.
+        # The parsers of fido2 raise many different exception types for malformed input.
         raise invalid("credential", f"the registration does not hold: {error}") from None
     if data is None or parsed.raw_id != data.credential_id:
         raise invalid("credential", "the registration has no key")
@@ -110,7 +121,10 @@ def registered(answer: Json, challenge: bytes, label: str) -> Credential:
 
 
 def _public_key(key: CoseKey) -> tuple[str, bytes]:
-    """As a card has it: ES256 compressed, EdDSA on Ed25519, or the modulus of RS256."""
+    """Convert a COSE key to the algorithm name and key bytes that a holder's card uses.
+
+    The bytes are a compressed point for ES256, an Ed25519 key for EdDSA, or the modulus for RS256.
+    """
     if isinstance(key, Es256Key) and key.get(-1) == 1:
         x, y = key[-2], key[-3]
         if len(x) == len(y) == 32:

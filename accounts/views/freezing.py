@@ -1,4 +1,4 @@
-"""Stopping a vault from its page, called by vote.js as a vote is."""
+"""JSON endpoints for freezing a vault from its page. vote.js calls them in the same way as for a vote."""
 
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.http import require_POST
@@ -10,6 +10,7 @@ from accounts.views.http import body, call, optional, require_login
 @call
 @require_POST
 def options(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Return the WebAuthn options for signing a freeze. The vote fields that vote.js sends are ignored."""
     user = require_login(request)
     fields = body(request)
     for name in ("decision", "reason", "credential_id"):
@@ -21,12 +22,15 @@ def options(request: HttpRequest, vault_id: str) -> HttpResponse:
 @call
 @require_POST
 def freeze(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Freeze the vault with the passkey assertion in the request body."""
     user = require_login(request)
     fields = body(request)
     for name in ("decision", "reason", "code"):
         optional(fields, name)
     time_ms, node_id = fields.integer("time"), fields.text("node_id", max_length=64)
-    answer = fields.take("credential")
+    credential_json = fields.take("credential")
     fields.end()
-    said = freezing.freeze(user=user, vault_id=vault_id, time_ms=time_ms, node_id=node_id, answer=answer)
-    return JsonResponse({"message": said})
+    message = freezing.freeze(
+        user=user, vault_id=vault_id, time_ms=time_ms, node_id=node_id, answer=credential_json
+    )
+    return JsonResponse({"message": message})

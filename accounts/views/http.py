@@ -1,4 +1,4 @@
-"""What the pages and calls under /account/ have in common: headers, bodies, errors, who may come in."""
+"""Decorators and helpers for the views under /account/: headers, JSON bodies, errors and login checks."""
 
 from collections.abc import Callable
 from functools import wraps
@@ -22,7 +22,10 @@ _MAX_BODY = 16_384
 
 
 def page(view: View) -> View:
-    """A page of ours: kept by no cache, its address told to nobody else. Its CSP is the site's."""
+    """Decorate an HTML view so that its response is not cached and its URL is not sent to other origins.
+
+    The coordinator's general Content Security Policy applies to the page.
+    """
 
     @wraps(view)
     def wrapped(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
@@ -34,7 +37,7 @@ def page(view: View) -> View:
 
 
 def call(view: View) -> View:
-    """A JSON call of our pages' scripts: `{error, field}` for what is refused."""
+    """Decorate a JSON view that the pages' scripts call. A refusal becomes an `{error, field}` response."""
 
     @wraps(view)
     def wrapped(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
@@ -51,14 +54,15 @@ def call(view: View) -> View:
 
 
 def _finished(response: HttpResponse) -> HttpResponse:
+    """Disable caching, and add a Retry-After header to a 429 response."""
     response["Cache-Control"] = "no-store"
-    if response.status_code == HTTPStatus.TOO_MANY_REQUESTS:  # a lock-out, which may end sooner
+    if response.status_code == HTTPStatus.TOO_MANY_REQUESTS:  # The lockout may end sooner than this.
         response["Retry-After"] = str(int(lockout.WINDOW.total_seconds()))
     return response
 
 
 def logged_in(view: View) -> View:
-    """A page for who has logged in; others are sent to do so."""
+    """Decorate a view so that it redirects to the login page unless the user is logged in."""
 
     @wraps(view)
     def wrapped(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
@@ -70,14 +74,17 @@ def logged_in(view: View) -> View:
 
 
 def require_login(request: HttpRequest) -> User:
-    """The user of a call. Raises AccountError 403."""
+    """Return the logged-in user. Raises AccountError 403 if there is none."""
     if not sessions.is_open(request) or not isinstance(request.user, User):
         raise AccountError(403, "log in first")
     return request.user
 
 
 def require_recent(request: HttpRequest) -> User:
-    """The user of an act that changes how one logs in (step-up). Raises AccountError 403."""
+    """Return the user if they logged in recently enough to change their credentials (step-up authentication).
+
+    Raises AccountError 403 otherwise.
+    """
     user = require_login(request)
     if not sessions.is_recent(request):
         raise AccountError(403, "log in once more first: this needs a login of the last ten minutes")
@@ -85,7 +92,7 @@ def require_recent(request: HttpRequest) -> User:
 
 
 def body(request: HttpRequest) -> Fields:
-    """The strict JSON object of a call. Raises AccountError, WireError."""
+    """Parse the request body as a strict JSON object. Raises AccountError or WireError."""
     try:
         return Fields(parse_json(request.body, max_bytes=_MAX_BODY, compose=True), "body")
     except CanonicalError as error:
@@ -93,7 +100,7 @@ def body(request: HttpRequest) -> Fields:
 
 
 def optional(fields: Fields, name: str) -> str:
-    """A text that may be empty or not there."""
+    """Return the text field `name`, or "" if it is missing."""
     try:
         return fields.text(name, empty=True)
     except WireError as error:
@@ -107,11 +114,12 @@ def address(request: HttpRequest) -> str:
 
 
 def next_page(request: HttpRequest) -> str:
-    """Where the person wanted to go, if that is on this site."""
-    wanted = request.POST.get("next") or request.GET.get("next", "")
-    own = url_has_allowed_host_and_scheme(wanted, {request.get_host()}, require_https=request.is_secure())
-    return wanted if own else "/account/"
+    """Return the `next` parameter if it points to this host, or else the account page."""
+    url = request.POST.get("next") or request.GET.get("next", "")
+    is_safe = url_has_allowed_host_and_scheme(url, {request.get_host()}, require_https=request.is_secure())
+    return url if is_safe else "/account/"
 
 
 def show(request: HttpRequest, name: str, status: int = 200, **context: Any) -> HttpResponse:
+    """Render the template accounts/`name`.html with the given context."""
     return render(request, f"accounts/{name}.html", context, status=status)

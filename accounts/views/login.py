@@ -1,4 +1,4 @@
-"""Coming in and going out."""
+"""Views for login, logout and account recovery."""
 
 from django.contrib import auth
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonResponse
@@ -17,38 +17,39 @@ from accounts.views.http import address, body, call, logged_in, next_page, page,
 @sensitive_post_parameters("password", "code")
 @require_http_methods(["GET", "POST"])
 def login(request: HttpRequest) -> HttpResponse:
-    """The login page; a POST is a password with a one-time code."""
-    wanted = next_page(request)
+    """Show the login page. A POST logs the user in with a password and a TOTP code."""
+    next_url = next_page(request)
     if request.method == "GET":
-        return show(request, "login", next=wanted)
+        return show(request, "login", next=next_url)
     try:
-        codes = logins.with_password(
+        totp_device = logins.with_password(
             username=request.POST.get("username", ""),
             password=request.POST.get("password", ""),
             code=request.POST.get("code", ""),
             address=address(request),
         )
     except AccountError as error:
-        return show(request, "login", error.status, error=error.message, next=wanted)
-    sessions.begin(request, codes.user, codes_id=codes.pk)
-    return HttpResponseRedirect(wanted)
+        return show(request, "login", error.status, error=error.message, next=next_url)
+    sessions.begin(request, totp_device.user, codes_id=totp_device.pk)
+    return HttpResponseRedirect(next_url)
 
 
 @call
 @require_POST
 def options(request: HttpRequest) -> HttpResponse:
+    """Return the WebAuthn options for a passkey login."""
     return JsonResponse(logins.request_options())
 
 
 @call
 @require_POST
 def passkey(request: HttpRequest) -> HttpResponse:
-    """A login with a passkey."""
+    """Log the user in with the passkey assertion in the request body."""
     fields = body(request)
-    answer = fields.take("credential")
+    credential_json = fields.take("credential")
     fields.end()
-    used = logins.with_passkey(answer=answer, address=address(request))
-    sessions.begin(request, used.user, used.credential_id)
+    verified_passkey = logins.with_passkey(answer=credential_json, address=address(request))
+    sessions.begin(request, verified_passkey.user, verified_passkey.credential_id)
     return JsonResponse({"next": next_page(request)})
 
 
@@ -64,7 +65,7 @@ def logout(request: HttpRequest) -> HttpResponse:
 @sensitive_post_parameters("password", "code")
 @require_http_methods(["GET", "POST"])
 def recover(request: HttpRequest) -> HttpResponse:
-    """A one-time code from whoever runs the site, and a new password."""
+    """Show the recovery page. A POST redeems a recovery code, sets a new password and logs the user in."""
     if request.method == "GET":
         return show(request, "recover")
     try:
@@ -83,4 +84,5 @@ def recover(request: HttpRequest) -> HttpResponse:
 @logged_in
 @require_http_methods(["GET"])
 def home(request: HttpRequest) -> HttpResponse:
+    """Show the user's account page."""
     return show(request, "home")

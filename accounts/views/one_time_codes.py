@@ -1,4 +1,4 @@
-"""The code app: the second factor of a password."""
+"""The page on which users set up an authenticator app (TOTP) as the second factor for their password."""
 
 import segno
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
@@ -12,7 +12,7 @@ from accounts.models import OneTimeCodes
 from accounts.services import one_time_codes
 from accounts.views.http import logged_in, page, require_login, require_recent, show
 
-# In the session: the secret that waits for its first code.
+# The session key of a new secret that has not been confirmed with its first code yet.
 _BEGUN = "codes_begun"
 
 
@@ -21,16 +21,16 @@ _BEGUN = "codes_begun"
 @sensitive_post_parameters("code")
 @require_http_methods(["GET", "POST"])
 def totp(request: HttpRequest) -> HttpResponse:
-    """What is set up; a POST begins, confirms or removes it."""
+    """Show the user's TOTP status. A POST begins or confirms the setup, or removes the authenticator app."""
     if request.method == "GET":
         return _show(request)
     try:
         user = require_recent(request)
         match request.POST.get("act"):
             case "begin":
-                begun = one_time_codes.begin(user=user)
-                request.session[_BEGUN] = begun.sealed
-                return _show(request, address=begun.address)
+                pending = one_time_codes.begin(user=user)
+                request.session[_BEGUN] = pending.sealed
+                return _show(request, address=pending.address)
             case "confirm":
                 sealed, code = request.session.get(_BEGUN, ""), request.POST.get("code", "").strip()
                 row = one_time_codes.confirm(user=user, sealed=sealed, code=code)
@@ -46,9 +46,11 @@ def totp(request: HttpRequest) -> HttpResponse:
 
 
 def _show(request: HttpRequest, address: str = "", error: AccountError | None = None) -> HttpResponse:
+    """Render the TOTP page, with a QR code if `provisioning_uri` is given."""
     user = require_login(request)
-    # Drawn here from the address alone.
-    picture = mark_safe(segno.make(address).svg_inline(scale=5, light="white")) if address else ""  # noqa: S308
+    # The SVG is generated here from the URI alone, so it contains no markup from the user.
+    svg = segno.make(address).svg_inline(scale=5, light="white") if address else ""
+    qr_code = mark_safe(svg)  # noqa: S308
     return show(
         request,
         "totp",
@@ -56,7 +58,7 @@ def _show(request: HttpRequest, address: str = "", error: AccountError | None = 
         row=OneTimeCodes.objects.filter(user=user, confirmed_at__isnull=False).first(),
         begun=_BEGUN in request.session,
         alone=not user.passkeys.exists(),
-        picture=picture,
+        picture=qr_code,
         secret=address.partition("secret=")[2].partition("&")[0],
         recent=sessions.is_recent(request),
         error=error.message if error else "",

@@ -1,4 +1,4 @@
-"""A person's passkeys."""
+"""Views for listing, registering, removing and downloading a user's passkeys."""
 
 import json
 from typing import Any
@@ -26,6 +26,7 @@ def listing(request: HttpRequest) -> HttpResponse:
 @call
 @require_POST
 def options(request: HttpRequest) -> HttpResponse:
+    """Return the WebAuthn options for registering a passkey."""
     return JsonResponse(passkeys.creation_options(user=require_recent(request)))
 
 
@@ -34,9 +35,9 @@ def options(request: HttpRequest) -> HttpResponse:
 def register(request: HttpRequest) -> HttpResponse:
     user = require_recent(request)
     fields = body(request)
-    label, answer = fields.text("label", max_length=40), fields.take("credential")
+    label, credential_json = fields.text("label", max_length=40), fields.take("credential")
     fields.end()
-    passkey = passkeys.register(user=user, label=label, answer=answer)
+    passkey = passkeys.register(user=user, label=label, answer=credential_json)
     return JsonResponse({"id": passkey.pk, "credential_id": passkey.credential_id})
 
 
@@ -55,7 +56,7 @@ def remove(request: HttpRequest, passkey_id: int) -> HttpResponse:
 @logged_in
 @require_http_methods(["GET"])
 def download(request: HttpRequest, passkey_id: int) -> HttpResponse:
-    """The credential as a file for the holder's node."""
+    """Return the passkey's public credential as a JSON file that can be added to a holder's node."""
     passkey = Passkey.objects.filter(user=require_login(request), pk=passkey_id).first()
     if passkey is None:
         raise Http404
@@ -80,9 +81,10 @@ def _show(request: HttpRequest, user: User, error: AccountError | None = None) -
 
 
 def _row(passkey: Passkey, nodes: list[Node]) -> dict[str, Any]:
+    """Return the template context for one passkey, including which of `nodes` have it on their cards."""
     credential = Credential.from_json(passkey.credential)
     text = credential.fingerprint().hex()
-    on = [
+    node_names = [
         node.name
         for node in nodes
         if any(each["id"] == passkey.credential_id for each in node.holder_card["card"]["credentials"])
@@ -92,6 +94,6 @@ def _row(passkey: Passkey, nodes: list[Node]) -> dict[str, Any]:
         "credential": json.dumps(passkey.credential, separators=(",", ":")),
         "label": credential.label,
         "words": credential.words(),
-        "fingerprint": " ".join(text[at : at + 4] for at in range(0, len(text), 4)),
-        "cards": ", ".join(on),
+        "fingerprint": " ".join(text[start : start + 4] for start in range(0, len(text), 4)),
+        "cards": ", ".join(node_names),
     }

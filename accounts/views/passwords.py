@@ -1,4 +1,4 @@
-"""The one page on which people change their passwords."""
+"""The password change page, which is the only place where logged-in users change their password."""
 
 from django.contrib import auth
 from django.http import HttpRequest, HttpResponse
@@ -16,18 +16,18 @@ from accounts.views.http import address, logged_in, page, require_recent, show
 @sensitive_post_parameters("present", "password", "again")
 @require_http_methods(["GET", "POST"])
 def password(request: HttpRequest) -> HttpResponse:
-    """A POST changes it; this session goes on, all others end."""
+    """Show the form. A POST changes the password and ends all of the user's other sessions."""
     recent = sessions.is_recent(request)
     if request.method == "GET":
         return show(request, "password", recent=recent)
     try:
-        user, new = require_recent(request), request.POST.get("password", "")
-        if new != request.POST.get("again", ""):
+        user, new_password = require_recent(request), request.POST.get("password", "")
+        if new_password != request.POST.get("again", ""):
             raise invalid("again", "the new passwords differ")
-        present = request.POST.get("present", "")
-        passwords.change(user=user, present=present, password=new, address=address(request))
+        current_password = request.POST.get("present", "")
+        passwords.change(user=user, present=current_password, password=new_password, address=address(request))
     except AccountError as error:
         return show(request, "password", error.status, error=error.message, recent=recent)
-    # A session is bound to the password's hash (the framework's own rule): the others find another one.
+    # Django binds each session to the password hash. Updating only this session invalidates the others.
     auth.update_session_auth_hash(request, user)
     return show(request, "password", changed=True)

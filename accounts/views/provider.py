@@ -1,4 +1,4 @@
-"""Coming in by way of the organisation's own provider, and being sent out by it."""
+"""Views for single sign-on (SSO) with OpenID Connect: login, callback and back-channel logout."""
 
 from typing import Any
 
@@ -15,7 +15,10 @@ _NEXT = "provider_next"
 
 
 def _provider() -> Any:
-    """Imported where it is needed: its libraries take longer to load than the rest of the site's pages."""
+    """Import and return the SSO service module. Raises Http404 if SSO is not configured.
+
+    The import is deferred because its libraries take longer to load than all other pages together.
+    """
     from django.conf import settings
 
     if not settings.OIDC["ISSUER"]:
@@ -28,36 +31,42 @@ def _provider() -> Any:
 @page
 @require_http_methods(["GET"])
 def begin(request: HttpRequest) -> HttpResponse:
-    """A link and no form: the site's policy lets no form lead elsewhere."""
+    """Redirect the user to the identity provider.
+
+    This is a GET behind a link, because the Content Security Policy does not let a form lead to another
+    origin.
+    """
     provider = _provider()
     request.session[_NEXT] = next_page(request)
     try:
-        answer: HttpResponse = provider.begin(request, request.build_absolute_uri(reverse("provider_back")))
+        response: HttpResponse = provider.begin(request, request.build_absolute_uri(reverse("provider_back")))
     except AccountError as error:
         return show(request, "login", error.status, error=error.message)
-    return answer
+    return response
 
 
 @page
 @require_http_methods(["GET"])
 def back(request: HttpRequest) -> HttpResponse:
+    """Complete the login when the identity provider redirects the user back."""
     provider = _provider()
     if _NEXT not in request.session and "again" not in request.GET:
-        # The browser keeps our cookie back from a page that another site led to, but not from our own.
-        return show(request, "provider_back", address=f"{request.get_full_path()}&again=1")
+        # The browser withholds the session cookie after a cross-site redirect (SameSite). It sends the cookie
+        # when one of our own pages loads the URL again.
+        return show(request, "oidc_callback", address=f"{request.get_full_path()}&again=1")
     try:
-        login = provider.came_back(request, address(request))
+        sso_session = provider.came_back(request, address(request))
     except AccountError as error:
         return show(request, "login", error.status, error=error.message)
-    wanted = request.session.pop(_NEXT, "/account/")
-    sessions.begin(request, login.account.user, provider_id=login.pk)
-    return HttpResponseRedirect(wanted)
+    next_url = request.session.pop(_NEXT, "/account/")
+    sessions.begin(request, sso_session.account.user, provider_id=sso_session.pk)
+    return HttpResponseRedirect(next_url)
 
 
 @csrf_exempt
 @call
 @require_POST
 def logged_out(request: HttpRequest) -> HttpResponse:
-    """Called by the provider; its token is signed."""
+    """Handle a logout request from the identity provider. Its token is signed, so no CSRF check is needed."""
     _provider().logged_out(request.POST.get("logout_token", ""))
     return HttpResponse(status=200)

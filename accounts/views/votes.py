@@ -1,9 +1,6 @@
-"""Votes on requests, called by a request's page (vote.js says what markup it needs).
+"""JSON endpoints for passkey votes, called from a request's page. vote.js describes the markup that it needs.
 
-`vote/options` answers what the passkey is to sign, for navigator.credentials.get, with bytes in base64url.
-`vote` takes the passkey's answer within five minutes. `code` passes on what the person's node sent (R33).
-`receipt` is that vote, signed by the response key (docs/protocol.md). All want a session, and the site's CSRF
-token from its own pages.
+All endpoints require a session, and each POST requires the CSRF token from one of the coordinator's pages.
 """
 
 import json
@@ -20,9 +17,10 @@ from wire.approval import DECISIONS
 @call
 @require_POST
 def options(request: HttpRequest, request_id: str) -> HttpResponse:
+    """Return the `navigator.credentials.get` options for signing a vote, with bytes in base64url."""
     user = require_login(request)
     fields = body(request)
-    answer = votes.options(
+    webauthn_options = votes.options(
         user=user,
         request_id=request_id,
         decision=fields.text("decision", choices=DECISIONS),
@@ -32,35 +30,37 @@ def options(request: HttpRequest, request_id: str) -> HttpResponse:
         opened_by=sessions.passkey_of(request),
     )
     fields.end()
-    return JsonResponse(answer)
+    return JsonResponse(webauthn_options)
 
 
 @call
 @require_POST
 def vote(request: HttpRequest, request_id: str) -> HttpResponse:
+    """Submit the passkey's assertion as a vote. It must arrive within five minutes of `options`."""
     user = require_login(request)
     fields = body(request)
     decision, reason = fields.text("decision", choices=DECISIONS), optional(fields, "reason")
     time_ms, node_id = fields.integer("time"), fields.text("node_id", max_length=64)
-    answer, code = fields.take("credential"), optional(fields, "code")
+    credential_json, code = fields.take("credential"), optional(fields, "code")
     fields.end()
-    done = votes.vote(
+    result = votes.vote(
         user=user,
         request_id=request_id,
         decision=decision,
         reason=reason,
         time_ms=time_ms,
         node_id=node_id,
-        answer=answer,
+        answer=credential_json,
         code=code,
     )
-    url = f"/account/requests/{request_id}/receipt?node_id={done.pop('node_id')}"
-    return JsonResponse({**done, "receipt_url": url})
+    url = f"/account/requests/{request_id}/receipt?node_id={result.pop('node_id')}"
+    return JsonResponse({**result, "receipt_url": url})
 
 
 @call
 @require_POST
 def code(request: HttpRequest, request_id: str) -> HttpResponse:
+    """Relay the confirmation code that the user received from their node back to that node (R33)."""
     user = require_login(request)
     fields = body(request)
     text, node_id = fields.text("code", max_length=32), optional(fields, "node_id")
@@ -73,6 +73,7 @@ def code(request: HttpRequest, request_id: str) -> HttpResponse:
 @call
 @require_http_methods(["GET"])
 def receipt(request: HttpRequest, request_id: str) -> HttpResponse:
+    """Return the user's vote as a file, signed with the response signing key (docs/protocol.md)."""
     user = require_login(request)
     document = votes.receipt(user=user, request_id=request_id, node_id=request.GET.get("node_id", ""))
     headers = {"Content-Disposition": f'attachment; filename="receipt-{document["request_id"]}.json"'}

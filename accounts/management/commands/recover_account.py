@@ -1,4 +1,4 @@
-"""manage.py recover_account --username NAME"""
+"""The command `manage.py recover_account --username NAME`, which prints an account recovery code."""
 
 from typing import Any
 

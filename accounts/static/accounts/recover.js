@@ -1,4 +1,5 @@
-// A one-time link has its code behind the "#". It leaves the address before anybody can copy that from the screen.
+// A recovery link carries its code in the URL fragment. Move the code into the form and remove it from the
+// address bar, so that nobody can copy it from the screen.
 const field = document.querySelector("input[name=code]");
 const code = location.hash.slice(1);
 

@@ -1,7 +1,9 @@
-// Votes by passkey from a request's page: buttons with data-decision in an element with data-vote,
-// data-options-url, data-vote-url and data-code-url; in it a select named "reason", optional fields named
-// "credential" and "code" (what the person's node sent), and <p role="status" data-vote-status>. Where there is an
-// input with data-expected, approving takes just that text in it. The page may replace all of it while it is open.
+// Submits passkey votes from a request's page. It needs this markup inside an element that has the attributes
+// data-vote, data-options-url, data-vote-url and data-code-url:
+// - buttons with data-decision, a select named "reason", and <p role="status" data-vote-status>;
+// - optionally, fields named "credential" and "code" (the confirmation code that the user's node sent);
+// - optionally, an input with data-expected, into which the user must type that text in order to approve.
+// Clicks are handled on the document, because live.js may replace this markup while the page is open.
 import { busy, get, post } from "./webauthn.js";
 
 async function vote(section, decision, status) {
@@ -11,9 +13,9 @@ async function vote(section, decision, status) {
     if (!/^\d{6}$/.test(code)) throw new Error("The code from your node has six digits.");
   }
   if (decision === "code") {
-    const done = await post(section.dataset.codeUrl, { code });
-    status.textContent = done.message;
-    // Should it be wrong, another one can be tried.
+    const response = await post(section.dataset.codeUrl, { code });
+    status.textContent = response.message;
+    // Enable the buttons again, so that the user can try another code if this one is wrong.
     section.querySelectorAll("[data-decision]").forEach((button) => { button.disabled = false; });
     return;
   }
@@ -22,13 +24,13 @@ async function vote(section, decision, status) {
     typed.focus();
     throw new Error("Type the vault's name as it stands there.");
   }
-  const said = { decision, reason: decision === "reject" ? chosen("reason") : "" };
-  const options = await post(section.dataset.optionsUrl, { ...said, credential_id: chosen("credential") });
+  const fields = { decision, reason: decision === "reject" ? chosen("reason") : "" };
+  const options = await post(section.dataset.optionsUrl, { ...fields, credential_id: chosen("credential") });
   const credential = await get(options);
   const { time, node_id } = options;
   const more = decision === "approve" ? { code } : {};
-  const done = await post(section.dataset.voteUrl, { ...said, ...more, time, node_id, credential });
-  status.textContent = done.message;
+  const response = await post(section.dataset.voteUrl, { ...fields, ...more, time, node_id, credential });
+  status.textContent = response.message;
   location.reload();
 }
 

@@ -1,4 +1,4 @@
-// Between WebAuthn's byte arrays and the site's JSON.
+// WebAuthn helpers that convert between the browser's byte arrays and the coordinator's base64url JSON.
 
 const bytes = (text) =>
   Uint8Array.from(atob(text.replace(/-/g, "+").replace(/_/g, "/")), (each) => each.charCodeAt(0));
@@ -6,9 +6,9 @@ const bytes = (text) =>
 const text = (buffer) =>
   btoa(String.fromCharCode(...new Uint8Array(buffer))).replace(/\+/g, "-").replace(/\//g, "_").replace(/=+$/, "");
 
-const listed = (credentials) => credentials.map((each) => ({ ...each, id: bytes(each.id) }));
+const decodeIds = (credentials) => credentials.map((each) => ({ ...each, id: bytes(each.id) }));
 
-const answer = (credential, names) => ({
+const serialize = (credential, names) => ({
   id: credential.id,
   rawId: text(credential.rawId),
   type: credential.type,
@@ -21,10 +21,10 @@ export async function create({ publicKey }) {
       ...publicKey,
       challenge: bytes(publicKey.challenge),
       user: { ...publicKey.user, id: bytes(publicKey.user.id) },
-      excludeCredentials: listed(publicKey.excludeCredentials),
+      excludeCredentials: decodeIds(publicKey.excludeCredentials),
     },
   });
-  return answer(credential, ["clientDataJSON", "attestationObject"]);
+  return serialize(credential, ["clientDataJSON", "attestationObject"]);
 }
 
 export async function get({ publicKey }) {
@@ -32,10 +32,10 @@ export async function get({ publicKey }) {
     publicKey: {
       ...publicKey,
       challenge: bytes(publicKey.challenge),
-      allowCredentials: listed(publicKey.allowCredentials),
+      allowCredentials: decodeIds(publicKey.allowCredentials),
     },
   });
-  return answer(credential, ["clientDataJSON", "authenticatorData", "signature"]);
+  return serialize(credential, ["clientDataJSON", "authenticatorData", "signature"]);
 }
 
 function csrfToken() {
@@ -57,12 +57,12 @@ export async function post(url, body) {
   return value;
 }
 
-// Runs `act` with the buttons disabled; what goes wrong stands in `status`.
-export async function busy(buttons, status, act) {
+// Runs `action` with the buttons disabled, and shows any error in the `status` element.
+export async function busy(buttons, status, action) {
   status.textContent = "";
   buttons.forEach((button) => { button.disabled = true; });
   try {
-    await act();
+    await action();
   } catch (error) {
     status.textContent = error.name === "NotAllowedError" ? "The passkey was not used." : error.message;
     buttons.forEach((button) => { button.disabled = false; });
