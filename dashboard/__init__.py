@@ -1,1 +1,4 @@
-"""What people see: inbox, requests, ceremonies, vaults and nodes. Reads only; GET never changes anything."""
+"""The web UI: pages for requests, ceremonies, vaults and nodes, forms, and e-mails to approvers.
+
+A GET request never changes anything. All changes are made by the views in the `forms` subpackage.
+"""

@@ -1,4 +1,4 @@
-"""What the viewer can do about something, as links to the pages of `desk`, which ask before they act."""
+"""The action buttons that a page offers to the viewer. Each links to a form that asks for confirmation."""
 
 import uuid
 from collections.abc import Collection
@@ -18,16 +18,18 @@ from vaults.models import Organisation, Vault
 
 @dataclass(frozen=True)
 class Act:
-    """words: on the button; quiet: a link will do."""
+    """A button that links to a form. If `quiet` is true, it is shown as a plain link."""
 
-    words: str
+    label: str
     url: str
     quiet: bool = False
 
 
 def of_request(viewer: Viewer, request: TssRequest, *, unfinished: bool) -> tuple[Act, ...]:
-    """Retry it, ask for the same again, or call it off; speed up what it pays. unfinished: if what it signed
-    needs another request."""
+    """Return the action that the viewer can take on a request: retry, resubmit, speed up or cancel it.
+
+    `unfinished` is true if the signed PSBT needs further signatures, which take another request.
+    """
     if request.organisation_id not in viewer.works_in:
         return ()
     if request.state == State.FAILED and request.retryable:
@@ -51,38 +53,38 @@ def of_request(viewer: Viewer, request: TssRequest, *, unfinished: bool) -> tupl
 
 
 def of_vaults(viewer: Viewer) -> tuple[Act, ...]:
-    """Make one, in each organisation where the viewer may."""
+    """Return a "New vault" button for each organisation in which the viewer may create one."""
     return _in_each(viewer, viewer.works_in, "New vault", "desk:new_vault")
 
 
 def of_people(viewer: Viewer) -> tuple[Act, ...]:
-    """Let one in."""
+    """Return an "Invite a person" button for each organisation that the viewer administers."""
     return _in_each(viewer, viewer.administers, "Invite a person", "desk:invite")
 
 
 def of_nodes(viewer: Viewer) -> tuple[Act, ...]:
-    """Let one join."""
+    """Return an "Add a node" button for each organisation that the viewer administers."""
     return _in_each(viewer, viewer.administers, "Add a node", "desk:new_node")
 
 
 def of_vault(viewer: Viewer, vault: Vault) -> tuple[Act, ...]:
-    """What is done every day; reads `root_keys`."""
+    """Return the buttons for a vault's everyday actions, such as paying. Prefetch `root_keys`."""
     if vault.organisation_id not in viewer.works_in:
         return ()
     if not vault.root_keys.all():
         return (_of_vault("Make the key", "first_key", vault),)
     return tuple(
-        _of_vault(*each, vault)
-        for each in (("Pay", "pay"), ("Pay bitcoins", "bitcoins"), ("Sign a text", "message"))
+        _of_vault(*action, vault)
+        for action in (("Pay", "pay"), ("Pay bitcoins", "bitcoins"), ("Sign a text", "message"))
     )
 
 
 def more_of_vault(viewer: Viewer, vault: Vault) -> tuple[Act, ...]:
-    """What is done now and then; reads `root_keys`."""
+    """Return the buttons for a vault's occasional actions, such as renaming. Prefetch `root_keys`."""
     if vault.organisation_id not in viewer.works_in:
         return ()
     pages = (("Address book", "book"), ("Rules", "rules"), ("Rename", "rename"))
-    rules = tuple(_of_vault(words, name, vault) for words, name in pages)
+    rules = tuple(_of_vault(label, url_name, vault) for label, url_name in pages)
     if not vault.root_keys.all():
         return (*rules, _of_vault("Bring a private key in", "import", vault))
     tools = (_of_vault("Let other tools pay", "tools", vault),)
@@ -97,14 +99,14 @@ def more_of_vault(viewer: Viewer, vault: Vault) -> tuple[Act, ...]:
     )
 
 
-def _of_vault(words: str, name: str, vault: Vault) -> Act:
-    return Act(words, reverse(f"desk:{name}", args=[vault.id]))
+def _of_vault(label: str, name: str, vault: Vault) -> Act:
+    return Act(label, reverse(f"desk:{name}", args=[vault.id]))
 
 
-def _in_each(viewer: Viewer, ids: Collection[uuid.UUID], words: str, name: str) -> tuple[Act, ...]:
-    """Named after the organisation where there are several."""
-    found = Organisation.objects.in_bulk(ids) if len(viewer.organisations) > 1 else dict.fromkeys(ids)
+def _in_each(viewer: Viewer, ids: Collection[uuid.UUID], label: str, name: str) -> tuple[Act, ...]:
+    """Return one button per organisation in `ids`, naming the organisation if the viewer has several."""
+    organisations = Organisation.objects.in_bulk(ids) if len(viewer.organisations) > 1 else dict.fromkeys(ids)
     return tuple(
-        Act(f"{words} of {each.name}" if each else words, reverse(name, args=[key]))
-        for key, each in found.items()
+        Act(f"{label} of {organisation.name}" if organisation else label, reverse(name, args=[key]))
+        for key, organisation in organisations.items()
     )

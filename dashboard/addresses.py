@@ -1,4 +1,4 @@
-"""The part of a vault's page that says where it is paid."""
+"""The section of a vault's page that lists its deposit addresses and watch-only descriptors."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -14,7 +14,7 @@ from wire.batch import ECDSA, ED25519, ED25519_COBO
 from wire.descriptors import for_electrum
 
 COUNT = 5
-# What people choose from; the API has more.
+# The chains and address types that the page offers. The API supports more.
 CHOICES = {
     ("btc", "p2wpkh"): "Bitcoin",
     ("btc", "p2tr"): "Bitcoin, Taproot",
@@ -28,7 +28,7 @@ CHOICES = {
 }
 
 
-# As wallets call the kinds of scripts.
+# The names that Bitcoin wallets use for the script types.
 SCRIPTS = {
     "p2wpkh": "Native SegWit",
     "p2tr": "Taproot",
@@ -38,7 +38,7 @@ SCRIPTS = {
 
 
 def choices_of(vault: Vault) -> dict[str, str]:
-    """Those for which it has a key: chain and type, and what people call them. Reads `root_keys`."""
+    """Map "chain/type" to a label for each address type that the vault supports. Prefetch `root_keys`."""
     curves = {key.curve.lower() for key in vault.root_keys.all()}
     return {
         f"{chain}/{type}": name
@@ -48,9 +48,9 @@ def choices_of(vault: Vault) -> dict[str, str]:
 
 
 def chosen_in(query: QueryDict, choices: Mapping[str, str]) -> Wanted:
-    """Raises Http404."""
+    """Parse the address type and first index from the query string. Raises Http404 if either is invalid."""
     chosen, first = query.get("addresses") or next(iter(choices), ""), query.get("from") or "0"
-    # By length first: Python refuses to read numbers of thousands of digits.
+    # Check the length first, because `int` refuses numbers with thousands of digits.
     if chosen not in choices or not first.isdecimal() or len(first) > 10 or int(first) > HARDENED - COUNT:
         raise Http404("address")
     chain, type = chosen.split("/")
@@ -58,28 +58,31 @@ def chosen_in(query: QueryDict, choices: Mapping[str, str]) -> Wanted:
 
 
 def _watching(vault: Vault, chain: str) -> Iterator[tuple[str, list[str], str]]:
-    """What wallets take, for each kind of script: its name, the descriptors, and what Electrum takes."""
+    """Yield, for each script type, its name, its output descriptors and the key to import into Electrum."""
     for type, name in SCRIPTS.items():
-        listed = addresses(vault, Wanted(chain=chain, type=type, count=1))["descriptors"]
-        yield name, listed, for_electrum(listed[0], type)
+        descriptors = addresses(vault, Wanted(chain=chain, type=type, count=1))["descriptors"]
+        yield name, descriptors, for_electrum(descriptors[0], type)
 
 
 def context(vault: Vault, query: QueryDict) -> dict[str, Any]:
-    """For the template; empty for a vault without keys. Reads `root_keys`. Raises Http404."""
+    """Return the section's template context, which is empty for a vault without keys.
+
+    Prefetch `root_keys`. Raises Http404 for an invalid query string.
+    """
     choices = choices_of(vault)
     if not choices:
         return {}
-    wanted = chosen_in(query, choices)
-    found = addresses(vault, wanted)
+    address_query = chosen_in(query, choices)
+    listing = addresses(vault, address_query)
     return {
         "choices": choices,
-        "chosen": f"{wanted.chain}/{wanted.type}",
-        "wanted": wanted,
-        "watching": [*_watching(vault, wanted.chain)] if found["descriptors"] else (),
+        "chosen": f"{address_query.chain}/{address_query.type}",
+        "wanted": address_query,
+        "watching": [*_watching(vault, address_query.chain)] if listing["descriptors"] else (),
         "rows": [
             (row["path"], row["address"], qr(row["address"], f"QR code of {row['address']}"))
-            for row in found["addresses"]
+            for row in listing["addresses"]
         ],
-        "previous": max(wanted.first - COUNT, 0) if wanted.first else None,
-        "next": wanted.first + COUNT if wanted.first + 2 * COUNT <= HARDENED else None,
+        "previous": max(address_query.first - COUNT, 0) if address_query.first else None,
+        "next": address_query.first + COUNT if address_query.first + 2 * COUNT <= HARDENED else None,
     }

@@ -1,4 +1,4 @@
-"""Letters in the admin."""
+"""The Django admin table of e-mails to approvers."""
 
 from django.contrib import admin
 

@@ -1,4 +1,4 @@
-"""What somebody in front of a failed request asks first: is my key safe, and what do I do now?"""
+"""Help text for an unsuccessful request: whether the key is safe, and what the user should do next."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -11,36 +11,47 @@ _ENDED_UNUSED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFI
 
 @dataclass(frozen=True)
 class Answer:
-    """safe: whether the key is as it was; words: why; now: what to do."""
+    """The help shown for an unsuccessful request. `safe` is true if the key is unchanged, and `reason` says
+    why.
+    """
 
     safe: bool
-    words: str
-    now: str
+    reason: str
+    next_step: str
 
 
 def answer(request: TssRequest, explanation: dict[str, Any]) -> Answer | None:
-    """The answer for a request that ended without success; None for any other. explanation: of explain.py."""
-    now = explanation["next"]
+    """Return the help for a request that ended without success, or None for any other request.
+
+    `explanation` is the result of `explain` for the request.
+    """
+    next_step = explanation["next"]
     if request.state in _ENDED_UNUSED:
-        return Answer(True, "No share was made, moved or erased: everything is as it was before.", now)
+        return Answer(True, "No share was made, moved or erased: everything is as it was before.", next_step)
     if request.state != State.FAILED:
         return None
     if explanation["evidence"]:
-        now = f"Somebody signed two things that cannot both be honest: read the evidence below. {now}"
+        next_step = (
+            f"Somebody signed two things that cannot both be honest: read the evidence below. {next_step}"
+        )
     ceremonies = list(request.ceremonies.all())
-    if any(each.state == CeremonyState.STALLED for each in ceremonies):
-        words = (
+    if any(ceremony.state == CeremonyState.STALLED for ceremony in ceremonies):
+        reason = (
             "All holders have prepared their new shares and none was erased. "
             + _old_shares(request)
             + " Keep every node and its data as they are until the ceremony is completed."
         )
-        return Answer(True, words, now)
-    if any(each.proven for each in ceremonies):
-        now = f"A node was proved to have broken the protocol: ask its operator before anything else. {now}"
-    return Answer(True, _old_shares(request), now)
+        return Answer(True, reason, next_step)
+    if any(ceremony.proven for ceremony in ceremonies):
+        next_step = (
+            "A node was proved to have broken the protocol: ask its operator before anything else. "
+            f"{next_step}"
+        )
+    return Answer(True, _old_shares(request), next_step)
 
 
 def _old_shares(request: TssRequest) -> str:
+    """Return a sentence about what the failure means for the key's existing shares."""
     if request.type in FIRST_TYPES:
         return "There is no key yet, so nothing can be lost: do not fund any address of it."
     return (

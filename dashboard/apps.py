@@ -8,6 +8,6 @@ class DashboardConfig(AppConfig):
 
 
 class QuorateAdminConfig(AdminConfig):
-    """The framework's admin with the approvers' pages around it; stands for `django.contrib.admin`."""
+    """The replacement for `django.contrib.admin` that installs Quorate's own admin site."""
 
     default_site = "dashboard.site.QuorateAdminSite"

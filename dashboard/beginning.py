@@ -1,4 +1,4 @@
-"""What somebody has to do before there is anything to approve, as a list with what is done."""
+"""The onboarding checklist, which shows a new user what to set up before there is anything to approve."""
 
 from dataclasses import dataclass
 
@@ -13,27 +13,33 @@ from vaults.selectors import groups_in_use
 
 @dataclass(frozen=True)
 class Step:
-    """words: what is to be done; acts: where; done: None where only the person knows."""
+    """One item of the checklist.
 
-    words: str
+    `acts` are the buttons that lead to the step. `done` is None if the coordinator cannot tell whether the
+    step is complete.
+    """
+
+    text: str
     acts: tuple[Act, ...]
     done: bool | None = None
 
 
 def first_steps(viewer: Viewer) -> tuple[Step, ...]:
-    """Empty once there is a key, and the viewer's nodes know a passkey."""
-    own = [passkeys_of(node) for node in Node.objects.filter(owner__user=viewer.user)]
+    """Return the viewer's checklist. It is empty once a key exists and all their nodes have a passkey."""
+    passkeys_per_node = [passkeys_of(node) for node in Node.objects.filter(owner__user=viewer.user)]
     has_key = groups_in_use().filter(vault__organisation__in=viewer.organisations).exists()
-    if not viewer.organisations or (has_key and all(own)):
+    if not viewer.organisations or (has_key and all(passkeys_per_node)):
         return ()
     steps = [] if has_key else _for_all(viewer)
-    if own:
-        page = Act("Open my node's page", f"http://127.0.0.1:{product.NODE_PAGE_PORT}/")
-        words = "Compare words with the other holders, and say where your node writes to you"
-        steps.append(Step(words, (page,)))
+    if passkeys_per_node:
+        node_page = Act("Open my node's page", f"http://127.0.0.1:{product.NODE_PAGE_PORT}/")
+        text = "Compare words with the other holders, and say where your node writes to you"
+        steps.append(Step(text, (node_page,)))
         if passkeys.installed():
             to_passkeys = Act("My passkeys", f"{passkeys.HOME}passkeys")
-            steps.append(Step("Let your passkey approve for your node", (to_passkeys,), all(own)))
+            steps.append(
+                Step("Let your passkey approve for your node", (to_passkeys,), all(passkeys_per_node))
+            )
     elif not viewer.administers:
         steps.append(Step("Wait until an administrator lets your node join: ask for its line", ()))
     if not has_key and viewer.works_in:
@@ -44,12 +50,12 @@ def first_steps(viewer: Viewer) -> tuple[Step, ...]:
 
 
 def _for_all(viewer: Viewer) -> list[Step]:
-    """What an administrator does for the others."""
+    """Return the steps that an administrator takes for the other members: inviting them and adding nodes."""
     if not viewer.administers:
         return []
-    people = Member.objects.filter(organisation__in=viewer.administers).count()
-    nodes = Node.objects.filter(organisation__in=viewer.administers).count()
+    member_count = Member.objects.filter(organisation__in=viewer.administers).count()
+    node_count = Node.objects.filter(organisation__in=viewer.administers).count()
     return [
-        Step("Invite the people who shall approve", of_people(viewer), people > 1),
-        Step("Let a node join for each of them", of_nodes(viewer), nodes > 1),
+        Step("Invite the people who shall approve", of_people(viewer), member_count > 1),
+        Step("Let a node join for each of them", of_nodes(viewer), node_count > 1),
     ]

@@ -1,6 +1,6 @@
-"""How a ceremony goes, node by node and round by round: read from the times at which real messages came.
+"""The progress of a ceremony per node and round, derived from the arrival times of its messages.
 
-`progress` is the one source of the live pages, whatever carries it to the browser.
+`progress` is the only data source of the live pages, however the data reaches the browser.
 """
 
 from dataclasses import dataclass
@@ -25,8 +25,12 @@ _ENDED = (CeremonyState.SUCCEEDED, CeremonyState.FAILED, CeremonyState.STALLED)
 
 @dataclass(frozen=True)
 class Cell:
-    """One node in one round. state: HEARD; AWAITED now; MISSING where the ceremony ended without it or its
-    node is away; LATER. after: milliseconds from the start to the message."""
+    """The status of one node in one round.
+
+    `state` is `HEARD` if the node's message has arrived, `AWAITED` if it is expected now, `MISSING` if the
+    node is offline or the ceremony ended without the message, and `LATER` for a future round. `after` is the
+    time from the ceremony's start to the message, in milliseconds.
+    """
 
     round: int
     state: str
@@ -35,7 +39,11 @@ class Cell:
 
 @dataclass(frozen=True)
 class Lane:
-    """One node. blamed: it is named as the cause of the end; dealer: its old share deals."""
+    """The progress of one node through all rounds.
+
+    `blamed` is true if the node is named as the cause of a failure. `dealer` is true if the node deals new
+    shares from its old share.
+    """
 
     index: int
     name: str
@@ -48,8 +56,12 @@ class Lane:
 
 @dataclass(frozen=True)
 class Progress:
-    """Milliseconds count from the start. ends: of each complete round, when its last message came; span: to
-    the end, or to now; messages_deleted: it ended so long ago that its mailbox was emptied."""
+    """The progress of one ceremony. All times are in milliseconds since its start.
+
+    `ends` holds the arrival time of the last message of each complete round. `span` is the time until the
+    end, or until now. `messages_deleted` is true if the ceremony ended so long ago that its messages were
+    deleted.
+    """
 
     ceremony: Ceremony
     lanes: tuple[Lane, ...]
@@ -63,22 +75,25 @@ class Progress:
 
     @property
     def rounds(self) -> tuple[str, ...]:
+        """Return the display name of each round."""
         names = _ROUND_NAMES if self.ceremony.changes_shares else {}
         return tuple(names.get(number, str(number + 1)) for number in range(self.ceremony.rounds))
 
     @property
     def summary(self) -> str:
-        """One sentence, the one that a screen reader announces."""
+        """Return a one-sentence status, which screen readers announce."""
         ceremony = self.ceremony
         if ceremony.state == CeremonyState.SUCCEEDED:
             return f"Attempt {ceremony.attempt} succeeded after {self.span / 1000:.1f} seconds."
         blamed = ", ".join(lane.name for lane in self.lanes if lane.blamed)
-        why = f": {ceremony.reason}" if ceremony.reason else ""
-        why += f" Blamed, {'with proof' if ceremony.proven else 'without proof'}: {blamed}." if blamed else ""
+        details = f": {ceremony.reason}" if ceremony.reason else ""
+        details += (
+            f" Blamed, {'with proof' if ceremony.proven else 'without proof'}: {blamed}." if blamed else ""
+        )
         if ceremony.state == CeremonyState.FAILED:
-            return f"Attempt {ceremony.attempt} failed{why}"
+            return f"Attempt {ceremony.attempt} failed{details}"
         if ceremony.state == CeremonyState.STALLED:
-            return f"Attempt {ceremony.attempt} waits for its last messages{why}"
+            return f"Attempt {ceremony.attempt} waits for its last messages{details}"
         if ceremony.round >= ceremony.rounds:
             return f"Attempt {ceremony.attempt}: all rounds are complete, the certificate is being checked."
         silent = ", ".join(lane.name for lane in self.lanes if lane.cells[ceremony.round].state != HEARD)
@@ -88,11 +103,11 @@ class Progress:
 
 
 def progress(ceremony: Ceremony) -> Progress:
-    """Where the ceremony stands now."""
-    heard: dict[tuple[int, int], int] = {}
+    """Load the current progress of a ceremony from the database."""
+    arrival_times: dict[tuple[int, int], int] = {}
     messages = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE)
     for sender, round, time in messages.values_list("sender", "round", "received_at"):
-        heard[sender, round] = _milliseconds(ceremony.started_at, time)
+        arrival_times[sender, round] = _milliseconds(ceremony.started_at, time)
     members = list(ceremony.members.select_related("node").order_by("index"))
     lanes = tuple(
         Lane(
@@ -103,7 +118,9 @@ def progress(ceremony: Ceremony) -> Progress:
             member.node_id in ceremony.blamed_node_ids,
             member.node_id in ceremony.dealers,
             tuple(
-                _cell(ceremony, number, heard.get((member.index, number)), away=not online(member.node))
+                _cell(
+                    ceremony, number, arrival_times.get((member.index, number)), away=not online(member.node)
+                )
                 for number in range(ceremony.rounds)
             ),
         )
@@ -114,7 +131,7 @@ def progress(ceremony: Ceremony) -> Progress:
         lanes,
         tuple(_end(lanes, number) for number in range(ceremony.rounds)),
         _milliseconds(ceremony.started_at, ceremony.finished_at or timezone.now()),
-        messages_deleted=ceremony.state in _ENDED and not heard and ceremony.round > 0,
+        messages_deleted=ceremony.state in _ENDED and not arrival_times and ceremony.round > 0,
     )
 
 
@@ -122,13 +139,15 @@ def _cell(ceremony: Ceremony, number: int, after: int | None, *, away: bool) -> 
     if after is not None:
         return Cell(number, HEARD, after)
     if number < ceremony.round:
-        return Cell(number, HEARD, None)  # complete; the message was deleted after its retention time
+        # The round is complete, but the message was deleted after its retention period.
+        return Cell(number, HEARD, None)
     if number > ceremony.round:
         return Cell(number, LATER, None)
     return Cell(number, MISSING if away or ceremony.state in _ENDED else AWAITED, None)
 
 
 def _end(lanes: tuple[Lane, ...], number: int) -> int | None:
+    """Return when the last message of round `number` arrived, or None if any arrival time is unknown."""
     times = [lane.cells[number].after for lane in lanes]
     known = [time for time in times if time is not None]
     return max(known) if known and len(known) == len(times) else None

@@ -1,4 +1,4 @@
-"""What the viewer's own holders can do about a request from its page."""
+"""The ways in which the viewer can vote on a request from its page, on behalf of their own holders."""
 
 from dataclasses import dataclass
 
@@ -13,45 +13,51 @@ from vaults.models import Node
 
 @dataclass(frozen=True)
 class Deciding:
-    """voters: the viewer's own holders whose vote is open; passkey: how one votes for them on the page, None
-    where nobody can; touched: those whose passkey has approved and whose node has not; unlisted: those whose
-    card has a passkey by now that this request's roster lacks, so that it counts on the node alone (R33)."""
+    """The data for the "Your decision" panel of a request's page.
+
+    * `voters` are the viewer's holders that have not voted yet.
+    * `passkey` has the URLs for voting on the page, or is None if no holder can use a passkey.
+    * `awaiting_node` are the holders whose passkey has approved but whose node has not.
+    * `unlisted` are the holders whose card has gained a passkey that the request's roster lacks. Such a
+      passkey counts only on the holder's own node (R33).
+    """
 
     voters: tuple[Voter, ...]
     passkey: PasskeyVote | None
-    touched: tuple[Voter, ...]
+    awaiting_node: tuple[Voter, ...]
     unlisted: tuple[Voter, ...]
 
 
 def deciding(viewer: Viewer, request: TssRequest) -> Deciding | None:
-    """None where nothing waits for this viewer; reads `voters` with owners, and `approvals`.
+    """Return the viewer's voting options, or None if the request is not waiting for the viewer.
 
-    Raises CanonicalError or WireError for documents that somebody spoilt.
+    Prefetch `voters` with their owners, and `approvals`. Raises CanonicalError or WireError if the stored
+    documents are corrupt.
     """
     voters = selectors.own_open_votes(viewer, request)
     if request.state != State.AWAITING_APPROVAL or not voters:
         return None
     cards = cards_of(request)
-    # What was taken off the card since counts no more.
+    # A passkey counts only if it is in the roster and is still on the holder's current card.
     listed = {
-        each.node_id
-        for each in voters
-        if each.node_id in cards
-        and {credential.id.hex() for credential in cards[each.node_id].credentials} & passkeys_of(each.node)
+        voter.node_id
+        for voter in voters
+        if voter.node_id in cards
+        and {credential.id.hex() for credential in cards[voter.node_id].credentials} & passkeys_of(voter.node)
     }
     lacking = lacking_signatures(request)
-    touched = tuple(each for each in voters if lacking.get(each.node_id) == SignedBy.NODE)
-    # No other can vote by passkey, and none twice.
-    can_touch = listed - {each.node_id for each in touched}
-    unlisted = tuple(each for each in voters if each.node_id not in listed and passkeys_of(each.node))
+    awaiting_node = tuple(voter for voter in voters if lacking.get(voter.node_id) == SignedBy.NODE)
+    # Only the listed holders can vote by passkey, and each can do so once.
+    can_use_passkey = listed - {voter.node_id for voter in awaiting_node}
+    unlisted = tuple(voter for voter in voters if voter.node_id not in listed and passkeys_of(voter.node))
     return Deciding(
         voters,
-        passkeys.vote_on(request) if can_touch or touched or unlisted else None,
-        () if can_touch else touched,
+        passkeys.vote_on(request) if can_use_passkey or awaiting_node or unlisted else None,
+        () if can_use_passkey else awaiting_node,
         unlisted,
     )
 
 
 def passkeys_of(node: Node) -> set[str]:
-    """Ids (hex) of those on the holder's card of today."""
-    return {each["id"] for each in node.holder_card["card"]["credentials"]}
+    """Return the credential ids (hex) of the passkeys on the node's current holder card."""
+    return {credential["id"] for credential in node.holder_card["card"]["credentials"]}

@@ -1,5 +1,4 @@
-"""Files for elsewhere: what a request is made of, what the audit log says of it, a vault's addresses, to be
-checked; and signed payments, to be sent."""
+"""File downloads: request documents, audit rows and addresses to verify, and signed payments to broadcast."""
 
 import json
 from base64 import b64decode
@@ -18,8 +17,10 @@ from vaults import representation
 
 
 def intent(request: HttpRequest, viewer: Viewer, request_id: str) -> HttpResponse:
-    """What the stand-alone verifier reads: the request's receipt if it has signed, else its intent, as the
-    API answers them."""
+    """Return the input file for the standalone verifier, in the same form as the API returns it.
+
+    This is the request's receipt if the request has produced signatures, and its intent otherwise.
+    """
     row = found_request(viewer, request_id)
     if dossier.has_signed(row):
         return _file(dossier.receipt(row), f"{row.id}.receipt.json")
@@ -27,44 +28,47 @@ def intent(request: HttpRequest, viewer: Viewer, request_id: str) -> HttpRespons
 
 
 def audit(request: HttpRequest, viewer: Viewer, request_id: str) -> HttpResponse:
-    """The rows of the audit log that are about the request, each with its place in the hash chain."""
+    """Return the request's audit log rows as a JSON file, each with its position in the hash chain."""
     row = found_request(viewer, request_id)
     rows = [
         {
-            "sequence": each.sequence,
-            "time": each.time,
-            "organisation_id": each.organisation_id,
-            "actor": each.actor,
-            "act": each.act,
-            "subject": each.subject,
-            "detail": json.loads(each.detail),
-            "previous_hash": each.previous_hash,
-            "hash": each.hash,
+            "sequence": entry.sequence,
+            "time": entry.time,
+            "organisation_id": entry.organisation_id,
+            "actor": entry.actor,
+            "act": entry.act,
+            "subject": entry.subject,
+            "detail": json.loads(entry.detail),
+            "previous_hash": entry.previous_hash,
+            "hash": entry.hash,
         }
-        for each in selectors.audit_rows(row)
+        for entry in selectors.audit_rows(row)
     ]
     return _file({"tss_request_id": row.id, "rows": rows}, f"{row.id}.audit.json")
 
 
 def signed(request: HttpRequest, viewer: Viewer, request_id: str, number: int, form: str) -> HttpResponse:
-    """A payment in bitcoins for the wallet that built it: its PSBT, or the transaction as text. number: of
-    the payment in the request, from 1."""
+    """Return a signed Bitcoin payment as a file for the wallet that built it.
+
+    `number` is the payment's position in the request, starting at 1. `form` is the file extension, which
+    selects the PSBT or the transaction as text.
+    """
     row = found_request(viewer, request_id)
-    made = dict(enumerate(signatures.signed(row, signatures.represent(row)), 1)).get(number, {})
+    payment = dict(enumerate(signatures.signed(row, signatures.represent(row)), 1)).get(number, {})
     names = {file: name for name, file in FILES.items()}
-    if "psbt" not in made or names.get(form) not in made:
+    if "psbt" not in payment or names.get(form) not in payment:
         raise Http404("file")
-    value = made[names[form]]
+    value = payment[names[form]]
     content = b64decode(value) if form == FILES["psbt"] else value
     return _named(HttpResponse(content, content_type="application/octet-stream"), f"{row.id}-{number}.{form}")
 
 
 def addresses(request: HttpRequest, viewer: Viewer, vault_id: str) -> HttpResponse:
-    """Those that the vault's page shows, with the signatures by which payers check them."""
+    """Return the addresses on the vault's page as a file, with the signatures that let payers verify them."""
     row = found_vault(viewer, vault_id)
-    wanted = chosen_in(request.GET, choices_of(row))
-    found = representation.addresses(row, wanted)
-    return _file({**found, "attested": dossier.attestation(row)}, f"{wanted.chain}.addresses.json")
+    address_query = chosen_in(request.GET, choices_of(row))
+    listing = representation.addresses(row, address_query)
+    return _file({**listing, "attested": dossier.attestation(row)}, f"{address_query.chain}.addresses.json")
 
 
 def _file(content: dict[str, Any], name: str) -> HttpResponse:

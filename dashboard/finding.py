@@ -1,4 +1,4 @@
-"""All requests that the viewer may see: searched, filtered, and page after page to the first one."""
+"""Search, filters and pagination for the list of requests that the viewer may see."""
 
 import re
 import unicodedata
@@ -25,13 +25,13 @@ _STANDS = {
         (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE),
     ),
 }
-# The beginning of an id or a digest; a trigram of a description needs three letters.
+# Matches the start of a request id or digest. A description search needs three characters for a trigram.
 _NUMBER = re.compile(r"[0-9a-f]{6,64}")
 _SHORTEST = 3
 
 
 class Filters(forms.Form):
-    """What is left out lets everything through."""
+    """The filters of the request list. An empty field matches everything. `stands` is the status filter."""
 
     text = forms.CharField(
         label="Words of the note, or the beginning of a digest",
@@ -59,7 +59,7 @@ class Filters(forms.Form):
 
 @dataclass(frozen=True)
 class Found:
-    """next: the id behind which the next page begins, "" on the last one."""
+    """One page of results. `next` is the id after which the next page starts, or "" on the last page."""
 
     filters: Filters
     rows: list[TssRequest]
@@ -67,13 +67,13 @@ class Found:
 
 
 def find(viewer: Viewer, query: QueryDict) -> Found:
-    """The newest first."""
+    """Return the page of requests that matches the query string, newest first."""
     filters = Filters(query, viewer)
     rows = viewer.rows(TssRequest.objects.select_related("vault", "target_group"), "organisation")
     if not filters.is_valid():
         return Found(filters, [], "")
     rows = _filtered(rows, filters)
-    # Of the request with that id, which may be of any organisation: only its place matters.
+    # The cursor may name a request of any organisation, because only its position in the order is used.
     if last := TssRequest.objects.filter(pk=query.get("after", "").replace("\0", "")).first():
         older = Q(pk__lt=last.pk)
         rows = rows.filter(
@@ -81,20 +81,20 @@ def find(viewer: Viewer, query: QueryDict) -> Found:
             if viewer.everything
             else Q(created_at__lt=last.created_at) | older & Q(created_at=last.created_at)
         )
-    found = list(newest_first(viewer, rows)[: PAGE + 1])
-    return Found(filters, found[:PAGE], found[PAGE - 1].id if len(found) > PAGE else "")
+    page_rows = list(newest_first(viewer, rows)[: PAGE + 1])
+    return Found(filters, page_rows[:PAGE], page_rows[PAGE - 1].id if len(page_rows) > PAGE else "")
 
 
 def _filtered(rows: "QuerySet[TssRequest]", filters: Filters) -> "QuerySet[TssRequest]":
-    asked = filters.cleaned_data
-    if asked["stands"]:
-        rows = rows.filter(state__in=_STANDS[asked["stands"]][1])
-    if asked["since"]:
-        rows = rows.filter(created_at__date__gte=asked["since"])
-    if asked["until"]:
-        rows = rows.filter(created_at__date__lte=asked["until"])
-    rows = rows.filter(**{name: asked[name] for name in ("type", "vault") if asked[name]})
-    text = unicodedata.normalize("NFC", asked["text"])
+    values = filters.cleaned_data
+    if values["stands"]:
+        rows = rows.filter(state__in=_STANDS[values["stands"]][1])
+    if values["since"]:
+        rows = rows.filter(created_at__date__gte=values["since"])
+    if values["until"]:
+        rows = rows.filter(created_at__date__lte=values["until"])
+    rows = rows.filter(**{name: values[name] for name in ("type", "vault") if values[name]})
+    text = unicodedata.normalize("NFC", values["text"])
     if _NUMBER.fullmatch(text.lower()):
         return rows.filter(Q(digest__startswith=text.lower()) | Q(pk__startswith=text))
     return selectors.described(rows, text) if text else rows

@@ -1,4 +1,4 @@
-"""Digests and node ids as people compare them: in groups of four, in words, as a QR code."""
+"""Display formats in which users compare digests and node ids: hex groups, words and QR codes."""
 
 import io
 from functools import lru_cache
@@ -14,18 +14,20 @@ _GROUP = 4
 
 
 def groups(digest: str) -> tuple[str, ...]:
-    """Hex in groups of four digits."""
+    """Split a hex string into groups of four digits."""
     return tuple(digest[start : start + _GROUP] for start in range(0, len(digest), _GROUP))
 
 
 @lru_cache(maxsize=2048)
 def words(data: bytes) -> str:
-    """Twelve words of BIP 39's English list for the first 128 bits, as nodes print them."""
+    """Encode the first 128 bits of `data` as BIP 39 English words, in the same way as nodes print
+    fingerprints.
+    """
     return str(Mnemonic("english").to_mnemonic(data[:16]))
 
 
 def node_words(node_id: str) -> str:
-    """The fingerprint of a node (R4), from its id alone, which is the hash of its keys; "" for no id."""
+    """Return a node's fingerprint (R4) from its id (the hash of its keys), or "" for an invalid id."""
     try:
         return words(b58decode(node_id.removeprefix(NODE_ID_PREFIX)).rjust(32, b"\0"))
     except EncodingError:
@@ -34,7 +36,7 @@ def node_words(node_id: str) -> str:
 
 @lru_cache(maxsize=256)
 def qr(text: str, title: str) -> str:
-    """An SVG element, without styles, that shows `text` to a camera."""
+    """Return a QR code of `text` as an SVG element without inline styles."""
     out = io.BytesIO()
     segno.make(text, error="m").save(
         out,

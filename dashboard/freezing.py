@@ -1,4 +1,4 @@
-"""The red button of a vault's page: who has stopped the vault, and whether the viewer can."""
+"""The emergency freeze panel of a vault's page: who froze the vault, and whether the viewer can."""
 
 from dataclasses import dataclass
 
@@ -12,16 +12,21 @@ from vaults.models import Vault
 
 @dataclass(frozen=True)
 class Freezing:
-    """standing: the first word that stops the vault; url: what the script calls, "" for who has no holder
-    with a passkey here; script: where it is."""
+    """The data for the freeze panel.
 
-    standing: Freeze | None
+    `active_freeze` is the earliest freeze that is still in force. `url` is the endpoint that the script
+    calls, or "" if the viewer owns no holder of this vault with a passkey. `script` is the URL of that
+    script.
+    """
+
+    active_freeze: Freeze | None
     url: str
     script: str
 
 
 def freezing(viewer: Viewer, vault: Vault) -> Freezing:
+    """Return the vault's freeze status and, if the viewer may freeze it, the URL for doing so."""
     holders = freezes.holders(Vault.objects.filter(pk=vault.pk)).select_related("owner")
-    may = any(viewer.owns(node) and passkeys_of(node) for node in holders)
-    url = passkeys.freeze_url(vault) if may else ""
+    can_freeze = any(viewer.owns(node) and passkeys_of(node) for node in holders)
+    url = passkeys.freeze_url(vault) if can_freeze else ""
     return Freezing(freezes.standing(vault.pk), url, passkeys.script())

@@ -17,7 +17,7 @@ from wire.intent import ERASE
 
 @dataclass(frozen=True)
 class Shares:
-    """The state of a group's last share set, as its holders have signed it."""
+    """The erasure status of a group's last share set, according to its holders' signed statements."""
 
     group: Group
     name: str
@@ -37,7 +37,7 @@ def former_groups(vault: Vault) -> list[Shares]:
     """Return the deleted and retired groups that had shares, the latest first."""
     sets = ShareSet.objects.filter(group__vault=vault, group__retired_at__isnull=False)
     rows = sets.filter(epoch=F("group__epoch")).select_related("group").order_by("-group__retired_at")
-    return [_shares(each) for each in rows]
+    return [_shares(share_set) for share_set in rows]
 
 
 def last_recovery_warning(group: Group) -> str:
@@ -52,7 +52,7 @@ def last_recovery_warning(group: Group) -> str:
 
 
 def context(viewer: Viewer, vault: Vault, group: Group) -> dict[str, Any]:
-    """Return everything that the page shows."""
+    """Return the template context of the group's page."""
     last_set = group.share_sets.order_by("-epoch").first()
     erases = TssRequest.objects.filter(organisation=vault.organisation_id, type=RequestType.ERASE)
     erases = erases.filter(target_group=group).order_by("-created_at")
@@ -75,6 +75,6 @@ def context(viewer: Viewer, vault: Vault, group: Group) -> dict[str, Any]:
 
 
 def _shares(share_set: ShareSet) -> Shares:
-    found = progress(share_set)
-    figures = (found[name] for name in ("erased", "worthless_after", "worthless", "not_erased"))
-    return Shares(share_set.group, group_name(share_set.group), *figures)
+    report = progress(share_set)
+    values = (report[name] for name in ("erased", "worthless_after", "worthless", "not_erased"))
+    return Shares(share_set.group, group_name(share_set.group), *values)

@@ -1,8 +1,8 @@
-"""E-mail to approvers: once when a request waits for them, once more before it expires.
+"""E-mails to approvers: a notification when a request needs their vote, and a reminder before it expires.
 
-A sweep over the open requests makes the rows, and sends what they say: so nothing is lost with a worker, and
-a mail server that is down costs time only. A letter says what waits and where; its link opens a page, and no
-page decides anything by being opened.
+A periodic sweep over the open requests queues the e-mails as `Letter` rows, and workers send these rows. A
+dead worker therefore loses nothing, and a mail server outage only causes a delay. An e-mail describes the
+request and links to its page. Opening a page never approves anything.
 """
 
 import logging
@@ -32,119 +32,128 @@ _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 30, 3600
 
 
 def write_due() -> int:
-    """Make the letters that are due and not made yet; how many. Two sweeps at once make each once."""
+    """Queue the notifications and reminders that are due, and return their number.
+
+    Concurrent sweeps create no duplicates.
+    """
     now = timezone.now()
-    before_end = timedelta(seconds=settings.QUORATE["REMIND_BEFORE_S"])
-    unwritten = _unwritten(LetterKind.WAITING)
-    told = Letter.objects.filter(
+    reminder_window = timedelta(seconds=settings.QUORATE["REMIND_BEFORE_S"])
+    unnotified = _unwritten(LetterKind.WAITING)
+    notified = Letter.objects.filter(
         request=OuterRef("request"),
         member=OuterRef("node__owner"),
         kind=LetterKind.WAITING,
-        # Who was told just now needs no reminder.
-        sent_at__lt=now - before_end / 4,
+        # An approver who was notified only a short time ago needs no reminder.
+        sent_at__lt=now - reminder_window / 4,
     )
-    ending = (
-        _unwritten(LetterKind.REMINDER).filter(request__expires_at__lt=now + before_end).filter(Exists(told))
+    expiring = (
+        _unwritten(LetterKind.REMINDER)
+        .filter(request__expires_at__lt=now + reminder_window)
+        .filter(Exists(notified))
     )
-    return _write(LetterKind.WAITING, unwritten) + _write(LetterKind.REMINDER, ending)
+    return _write(LetterKind.WAITING, unnotified) + _write(LetterKind.REMINDER, expiring)
 
 
 def _unwritten(kind: LetterKind) -> "QuerySet[Voter]":
-    """Open votes of nodes whose owner has an address and no letter of this kind."""
-    written = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"), kind=kind)
+    """Return the open votes whose owner has an e-mail address but no e-mail of this kind yet."""
+    existing = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"), kind=kind)
     rows = open_votes().filter(request__state=State.AWAITING_APPROVAL, request__expires_at__gt=timezone.now())
     return rows.filter(node__owner__user__is_active=True, node__owner__user__email__gt="").exclude(
-        Exists(written)
+        Exists(existing)
     )
 
 
 def _write(kind: LetterKind, voters: "QuerySet[Voter]") -> int:
-    # One a person, however many nodes of theirs are asked.
+    # Queue one e-mail per member and request, even if the member owns several of the voting nodes.
     owners = set(voters.values_list("request", "node__owner")[:_BATCH])
-    letters = [
+    emails = [
         Letter(request_id=request, member_id=member, kind=kind, message_id=f"{secrets.token_hex(16)}@quorate")
         for request, member in sorted(owners, key=str)
     ]
-    return len(Letter.objects.bulk_create(letters, ignore_conflicts=True))
+    return len(Letter.objects.bulk_create(emails, ignore_conflicts=True))
 
 
 def due() -> list[int]:
-    """Letters to be sent now, the oldest first."""
+    """Return the ids of the e-mails that should be sent now, oldest first."""
     now = timezone.now()
     rows = Letter.objects.filter(_free(now), sent_at=None, due_at__lte=now).order_by("due_at")
     return list(rows.values_list("pk", flat=True)[:_BATCH])
 
 
-def send(letter_id: int) -> bool:
-    """Send a letter unless somebody else does, or nothing waits for its reader any more; whether it went out.
+def send(email_id: int) -> bool:
+    """Send one queued e-mail, and return whether it was sent.
 
-    A worker that dies in between leaves the lease behind; after it the letter goes out with the same id.
+    Nothing is sent if another worker holds the lease or the recipient's vote is no longer needed. If a worker
+    dies while sending, the e-mail is sent again with the same Message-ID after the lease expires.
     """
-    letter = _claim(letter_id)
-    if letter is None:
+    email = _claim(email_id)
+    if email is None:
         return False
-    mine = Letter.objects.filter(pk=letter.pk, attempts=letter.attempts, sent_at=None)
-    if not _still_open(letter):
-        # Should the vote open again, a new one is written.
+    mine = Letter.objects.filter(pk=email.pk, attempts=email.attempts, sent_at=None)
+    if not _still_open(email):
+        # If the vote opens again, the sweep queues a new e-mail.
         mine.delete()
         return False
     try:
-        _message(letter).send()
-    except OSError as error:  # smtplib's errors are OSErrors too
-        pause = min(_LONGEST_PAUSE_S, _FIRST_PAUSE_S * 2 ** (letter.attempts - 1))
-        mine.update(leased_until=None, due_at=timezone.now() + timedelta(seconds=pause))
-        logger.warning("letter %s was not sent, next try in %s s: %s", letter.pk, pause, mail.trouble(error))
+        _message(email).send()
+    except OSError as error:  # The errors of smtplib are also OSErrors.
+        delay = min(_LONGEST_PAUSE_S, _FIRST_PAUSE_S * 2 ** (email.attempts - 1))
+        mine.update(leased_until=None, due_at=timezone.now() + timedelta(seconds=delay))
+        logger.warning("letter %s was not sent, next try in %s s: %s", email.pk, delay, mail.trouble(error))
         return False
     mine.update(sent_at=timezone.now(), leased_until=None)
     return True
 
 
-def _claim(letter_id: int) -> Letter | None:
+def _claim(email_id: int) -> Letter | None:
     now = timezone.now()
-    letter = (
+    email = (
         Letter.objects.select_related("request__vault", "request__target_group", "member__user")
-        .filter(_free(now), pk=letter_id, sent_at=None, due_at__lte=now)
+        .filter(_free(now), pk=email_id, sent_at=None, due_at__lte=now)
         .first()
     )
-    if letter is None:
+    if email is None:
         return None
-    rows = Letter.objects.filter(_free(now), pk=letter_id, sent_at=None, attempts=letter.attempts)
+    rows = Letter.objects.filter(_free(now), pk=email_id, sent_at=None, attempts=email.attempts)
     if rows.update(attempts=F("attempts") + 1, leased_until=now + _LEASE) != 1:
         return None
-    letter.attempts += 1
-    return letter
+    email.attempts += 1
+    return email
 
 
 def _free(now: datetime) -> Q:
     return Q(leased_until__isnull=True) | Q(leased_until__lt=now)
 
 
-def _still_open(letter: Letter) -> bool:
-    if letter.request.state != State.AWAITING_APPROVAL or letter.request.expires_at <= timezone.now():
+def _still_open(email: Letter) -> bool:
+    """Return whether the request is still waiting for the vote of the e-mail's recipient."""
+    if email.request.state != State.AWAITING_APPROVAL or email.request.expires_at <= timezone.now():
         return False
-    return open_votes().filter(request=letter.request, node__owner=letter.member).exists()
+    return open_votes().filter(request=email.request, node__owner=email.member).exists()
 
 
-def _message(letter: Letter) -> EmailMessage:
-    request = letter.request
+def _message(email: Letter) -> EmailMessage:
+    """Build the subject and body of an e-mail."""
+    request = email.request
     try:
         sentence = sentence_of(request)
     except (CanonicalError, WireError):
         sentence = "Its stored documents are damaged: do not approve it."
-    end = request.expires_at.strftime("%Y-%m-%d %H:%M UTC")
-    ends = "ends soon" if letter.kind == LetterKind.REMINDER else "waits for your vote"
-    # No free text of anybody's: a letter is read where nothing of the site's pages protects the reader.
+    expiry = request.expires_at.strftime("%Y-%m-%d %H:%M UTC")
+    subject_suffix = "ends soon" if email.kind == LetterKind.REMINDER else "waits for your vote"
+    # Include no user-supplied text, because a mail client lacks the dashboard's protections against deceptive
+    # text.
     body = (
         f"{sentence}\n\n"
-        f"Request {request.id}, until {end}.\n"
+        f"Request {request.id}, until {expiry}.\n"
         f"Digest {request.digest}\n\n"
         f"{page_of(request)}\n\n"
         "The link only opens the page. Compare the digest with the one that your own node shows before you\n"
         "approve: this letter and that page could lie, your node checks for itself.\n"
     )
     return EmailMessage(
-        subject=f"{title(request)}: {ends}",
+        subject=f"{title(request)}: {subject_suffix}",
         body=body,
-        to=[letter.member.user.email],
-        headers={"Message-ID": f"<{letter.message_id}>", "Auto-Submitted": "auto-generated"},
+        to=[email.member.user.email],
+        headers={"Message-ID": f"<{email.message_id}>", "Auto-Submitted": "auto-generated"},
     )

@@ -1,4 +1,4 @@
-"""What a Sign request signs, message by message, from its intent; and the signatures once there are any."""
+"""Details of a Sign request for its page: each message, and its signatures once they exist."""
 
 from base64 import b64encode
 from dataclasses import dataclass
@@ -13,9 +13,9 @@ from wire.batch import Batch
 from wire.effects.effect import Text
 from wire.effects.words import sentence
 
-# Of each message; the file of the request has all of it.
+# The maximum number of characters shown per message. The request's download has the full message.
 _MAX_SHOWN = 4000
-# By the names that the API has for it (docs/api.md): what it is, and what to do with it.
+# A heading and a usage hint for each kind of signed output, keyed by its name in the API (docs/api.md).
 _FINISHED = {
     "transaction": (
         "Ready to be sent",
@@ -27,13 +27,17 @@ _FINISHED = {
 }
 
 
-# As Bitcoin's wallets name them.
+# The file extensions that Bitcoin wallets use.
 FILES = {"psbt": "psbt", "transaction": "txn"}
 
 
 @dataclass(frozen=True)
 class SigningKey:
-    """key: that signs, in hex, before any tweaks; signature: hex, "" until it is made."""
+    """A key that signs a message.
+
+    `key` is the public key in hex, before any tweaks. `signature` is in hex, and is "" until it has been
+    made.
+    """
 
     path: str
     key: str
@@ -43,8 +47,11 @@ class SigningKey:
 
 @dataclass(frozen=True)
 class Finished:
-    """What something was signed for. value: as programs of its chain take it; file: how the name of its file
-    ends, "" where people have no use for one."""
+    """A ready-to-use result of signing, such as a signed transaction or PSBT.
+
+    `what` is its heading. `value` is encoded as the chain's software expects. `file` is the extension for its
+    download, or "" if a file would be of no use.
+    """
 
     what: str
     hint: str
@@ -54,9 +61,11 @@ class Finished:
 
 @dataclass(frozen=True)
 class SignedMessage:
-    """A message or a payload. keys: that sign it; effects: what it does, in words; text: None for bytes
-    that are no text, which `data` shows in hex; size: bytes; unfinished: if the vault has to sign more of
-    it."""
+    """One message or payload of a Sign request.
+
+    `effects` are sentences that describe what it does. `text` is None for binary content, which `data` shows
+    in hex. `size` is in bytes. `unfinished` is true if the vault must add more signatures in another request.
+    """
 
     keys: tuple[SigningKey, ...]
     effects: tuple[str, ...]
@@ -68,51 +77,53 @@ class SignedMessage:
 
 
 def messages(request: TssRequest) -> tuple[SignedMessage, ...]:
-    """All in their order, none for other types. Raises CanonicalError or WireError for documents that
-    somebody spoilt."""
+    """Return the details of the request's messages in order, or nothing for other request types.
+
+    Raises CanonicalError or WireError if the stored documents are corrupt.
+    """
     documents = documents_of(request)
     intent, batch = documents.intent, documents.intent.sign
     if batch is None:
         return ()
     root = next(key for key in intent.expected if key.curve == batch.curve)
     signed = signatures.represent(request)
-    made = iter([each["signature"] for each in signed] or [""] * len(batch.items))
-    finished = signatures.signed(request, signed) or [{}] * len(intent.readings)
+    signature_values = iter([each["signature"] for each in signed] or [""] * len(batch.items))
+    all_outputs = signatures.signed(request, signed) or [{}] * len(intent.readings)
     return tuple(
         SignedMessage(
             keys=tuple(
                 SigningKey(
                     path=path_text(item.path),
                     key=root.child(item.path, batch.rule).hex(),
-                    # Those of payloads lead to the key's own taproot address.
+                    # The tweaks of a payload only derive the key's own Taproot address, so they are hidden.
                     tweaks=() if batch.payloads else tuple(each.scalar.hex() for each in item.tweaks),
-                    signature=next(made),
+                    signature=next(signature_values),
                 )
-                for item in reading.items
+                for item in decoded.items
             ),
             effects=tuple(
-                sentence(each, documents.book) for each in reading.effects if not isinstance(each, Text)
+                sentence(each, documents.book) for each in decoded.effects if not isinstance(each, Text)
             ),
-            text=None if reading.text is None else neutral(reading.text, _MAX_SHOWN),
-            data=reading.data[: _MAX_SHOWN // 2].hex(),
-            size=len(reading.data),
+            text=None if decoded.text is None else neutral(decoded.text, _MAX_SHOWN),
+            data=decoded.data[: _MAX_SHOWN // 2].hex(),
+            size=len(decoded.data),
             finished=tuple(
                 Finished(
                     *_FINISHED[name],
                     _sent(batch, name, value),
-                    FILES.get(name, "") if "psbt" in ready else "",
+                    FILES.get(name, "") if "psbt" in outputs else "",
                 )
-                for name, value in ready.items()
+                for name, value in outputs.items()
                 if name in _FINISHED
             ),
-            unfinished="next_scheme" in ready,
+            unfinished="next_scheme" in outputs,
         )
-        for reading, ready in zip(intent.readings, finished, strict=True)
+        for decoded, outputs in zip(intent.readings, all_outputs, strict=True)
     )
 
 
 def _sent(batch: Batch, name: str, value: str) -> str:
-    """As programs of the chain take it."""
+    """Encode a signed output as the chain's software expects it: base64, 0x-prefixed hex or unchanged."""
     if batch.curve == ED25519.name:
         return b64encode(bytes.fromhex(value)).decode()
     return f"0x{value}" if batch.hash == "keccak256" and name != "psbt" else value

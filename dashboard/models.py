@@ -1,4 +1,4 @@
-"""Letters to approvers: which were due, and which went out. Changed by dashboard.letters only."""
+"""The queue and history of e-mails to approvers. Only `dashboard.letters` changes these rows."""
 
 from typing import ClassVar
 
@@ -11,15 +11,18 @@ from vaults.models import Member
 
 
 class LetterKind(models.TextChoices):
+    """The kinds of e-mail: the first notification and the reminder."""
+
     WAITING = "waiting", "a request waits for your vote"
     REMINDER = "reminder", "a request that waits for your vote ends soon"
 
 
 class Letter(models.Model):
-    """An e-mail to one approver about one request; the constraint decides that there is one of each kind.
+    """An e-mail to one approver about one request. A constraint allows only one e-mail of each kind.
 
-    message_id: the same at each try, so that a mail program shows what was sent twice once. leased_until: a
-    worker is sending it; attempts also fences: only the worker that made it so may say how it went.
+    `message_id` is the same in every attempt, so that mail clients show a duplicate only once. `leased_until`
+    is set while a worker is sending the e-mail. `attempts` is also the fencing token: only the worker that
+    set its current value may record the result.
     """
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="letters")

@@ -1,4 +1,4 @@
-"""The one seam to the app `accounts`, which lets people in and gathers passkey votes: where it is."""
+"""The URLs by which the dashboard links to the `accounts` app for logins and passkey votes."""
 
 from dataclasses import dataclass
 
@@ -9,8 +9,8 @@ from tss.models import TssRequest
 from vaults.models import Vault
 
 HOME, LOGIN, LOGOUT = "/account/", "/account/login", "/account/logout"
-PASSWORD = "/account/password"  # noqa: S105 - a page
-# What a rejection may say; signed, so from a fixed list.
+PASSWORD = "/account/password"  # noqa: S105 - a URL, not a password
+# The reasons that a rejection can give. The list is fixed because the reason is signed.
 REASONS = (
     "I did not expect this request",
     "The digest differs on another device",
@@ -22,7 +22,7 @@ REASONS = (
 
 @dataclass(frozen=True)
 class PasskeyVote:
-    """options_url, vote_url, code_url: what the script calls; reasons: of a rejection."""
+    """The endpoints that vote.js calls for one request, and the reasons that it offers for a rejection."""
 
     options_url: str
     vote_url: str
@@ -36,7 +36,7 @@ def installed() -> bool:
 
 
 def vote_on(request: TssRequest) -> PasskeyVote | None:
-    """How to vote on this request with a passkey; None where the site has no passkeys."""
+    """Return the endpoints for voting on the request with a passkey."""
     if not installed():
         return None
     path = f"{HOME}requests/{request.id}"
@@ -44,15 +44,15 @@ def vote_on(request: TssRequest) -> PasskeyVote | None:
 
 
 def freeze_url(vault: Vault) -> str:
-    """Where a holder's passkey stops the vault; "" where the site has no passkeys."""
+    """Return the endpoint for freezing the vault with a holder's passkey."""
     return f"{HOME}vaults/{vault.id}/freeze" if installed() else ""
 
 
 def script() -> str:
-    """The address of what makes the buttons work; "" where the site has no passkeys."""
+    """Return the URL of the script that handles the vote and freeze buttons."""
     return static("accounts/vote.js") if installed() else ""
 
 
 def receipt_of(request: TssRequest) -> str:
-    """Where a person's signed receipt of a passkey's vote on this request is; "" where the site has none."""
+    """Return the URL of the signed receipt for the user's passkey vote on the request."""
     return f"{HOME}requests/{request.id}/receipt" if installed() else ""

@@ -1,4 +1,4 @@
-"""Where things stand in the pictures; templates draw them as SVG with the site's own style sheet."""
+"""Layout calculations for the dashboard's diagrams, which templates render as SVG."""
 
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -13,14 +13,16 @@ from tss.requests.lifecycle import TRANSITIONS
 from vaults.models import GroupType, Holder, HolderStatus
 from vaults.representation import online
 
-# the swim-lanes of a ceremony
+# The swim-lane diagram of a ceremony.
 
 _LANE, _NAMES, _PLOT, _TOP = 34, 150, 640, 30
 
 
 @dataclass(frozen=True)
 class Bar:
-    """kind: "work" until a node's message came, "wait" from then until the round was complete."""
+    """A bar in a node's lane. `kind` is "work" until the node's message arrived, then "wait" until the round
+    ended.
+    """
 
     kind: str
     x: int
@@ -30,25 +32,34 @@ class Bar:
 
 @dataclass(frozen=True)
 class DrawnLane:
+    """The position and the bars of one node's lane."""
+
     name: str
     y: int
     blamed: bool
     bars: tuple[Bar, ...]
-    gap: int | None  # where a message is missing: x of its cross
+    gap: int | None  # The x position of the marker for a missing message.
     mark: str
 
 
 @dataclass(frozen=True)
 class SwimLanes:
+    """The layout of a ceremony's swim-lane diagram."""
+
     width: int
     height: int
     left: int
     lanes: tuple[DrawnLane, ...]
-    rounds: tuple[tuple[int, str], ...]  # x of the end of each complete round, and its name
+    # The x position of the end of each complete round, with the round's name.
+    rounds: tuple[tuple[int, str], ...]
 
 
 def swim_lanes(progress: Progress) -> SwimLanes:
-    """Bars over time: from the end of the round before to a node's message, from there to its round's end."""
+    """Lay out a ceremony's timeline with one lane per node.
+
+    In each round, one bar runs from the end of the previous round to the node's message, and another from
+    there to the end of the round.
+    """
     span = max(1, progress.span, *(end for end in progress.ends if end is not None))
 
     def x(time: int) -> int:
@@ -76,51 +87,62 @@ def _bars(lane: Lane, progress: Progress, x: Callable[[int], int]) -> Iterator[B
             yield Bar("wait", x(sent), x(end) - x(sent), f"{name}: waited {end - sent} ms")
 
 
-# the groups of a vault
+# The diagram of a vault's groups.
 
 _BOX, _GAP, _ROW, _HEAD = 250, 40, 26, 58
 
 
 @dataclass(frozen=True)
 class Badge:
-    """A holder. kind: online, away, lost (being replaced), gone (in the what-if)."""
+    """A holder in a group's box.
+
+    `kind` is "online", "away" (offline), "lost" (being replaced) or "gone" (removed in the what-if
+    simulation).
+    """
 
     name: str
     y: int
     kind: str
-    words: str
+    label: str
 
 
 @dataclass(frozen=True)
 class Box:
+    """The box of one group. `line` is its subtitle, and `able` is true if it still reaches its threshold."""
+
     title: str
     line: str
     x: int
     y: int
     height: int
     able: bool
-    arc: str  # path: the part of the circle that t of n is
+    arc: str  # The SVG path of an arc that covers t/n of a circle.
     badges: tuple[Badge, ...]
 
 
 @dataclass(frozen=True)
 class Topology:
+    """The layout of a vault's groups and the connections between them."""
+
     width: int
     height: int
     box: int
     boxes: tuple[Box, ...]
-    edges: tuple[tuple[int, int, int, int, str], ...]  # x1, y1, x2, y2, meaning
+    edges: tuple[tuple[int, int, int, int, str], ...]  # Each edge is (x1, y1, x2, y2, label).
 
 
 def topology(outlook: Outlook, gone: Collection[str]) -> Topology:
-    """Main on the left, what it gave shares to on the right."""
-    mains = [each for each in outlook.groups if each.group.type == GroupType.MAIN]
-    others = [each for each in outlook.groups if each.group.type != GroupType.MAIN]
+    """Lay out a vault's groups, with the Main group on the left and the groups derived from it on the right.
+
+    `gone` holds the ids of the nodes that the what-if simulation removes.
+    """
+    mains = [entry for entry in outlook.groups if entry.group.type == GroupType.MAIN]
+    others = [entry for entry in outlook.groups if entry.group.type != GroupType.MAIN]
     boxes, bottoms = [], []
-    for column, lefts in enumerate((mains, others)):
+    for column, column_groups in enumerate((mains, others)):
         y = 10
-        for left in lefts:
-            group = left.group
+        for remaining in column_groups:
+            group = remaining.group
             badges = tuple(
                 Badge(holder.name, _HEAD + row * _ROW, *_badge(holder, gone))
                 for row, holder in enumerate(group.holders.all())
@@ -129,46 +151,54 @@ def topology(outlook: Outlook, gone: Collection[str]) -> Topology:
             line = f"{group.threshold} of {group.participants}, epoch {group.epoch}, {name_of(group.status)}"
             x = 10 + column * (_BOX + 2 * _GAP)
             arc = _arc(group.threshold, group.participants)
-            boxes.append(Box(group.type.removesuffix("Group"), line, x, y, height, left.able, arc, badges))
+            boxes.append(
+                Box(group.type.removesuffix("Group"), line, x, y, height, remaining.able, arc, badges)
+            )
             y += height + _GAP // 2
         bottoms.append(y)
     edges = []
     if mains:
         first = boxes[0]
-        for box, left in zip(boxes[len(mains) :], others, strict=True):
-            recovers = left.group.type == GroupType.RECOVERY
-            words = "can restore" if recovers else "holds shares of the same key"
-            edges.append((first.x + _BOX, first.y + 30, box.x, box.y + 30, words))
+        for box, remaining in zip(boxes[len(mains) :], others, strict=True):
+            recovers = remaining.group.type == GroupType.RECOVERY
+            label = "can restore" if recovers else "holds shares of the same key"
+            edges.append((first.x + _BOX, first.y + 30, box.x, box.y + 30, label))
     columns_used = 2 if others else 1
     width = 20 + columns_used * _BOX + (columns_used - 1) * 2 * _GAP
     return Topology(width, max(bottoms) + 4, _BOX, tuple(boxes), tuple(edges))
 
 
 def _badge(holder: Holder, gone: Collection[str]) -> tuple[str, str]:
+    """Return the kind and the label of a holder's badge."""
     if holder.node_id in gone:
         return "gone", "taken away here"
-    here = online(holder.node)
+    is_online = online(holder.node)
     if holder.status == HolderStatus.CHANGED:
-        # Whoever takes its place: until then it may be there, and other pages say so.
-        return "lost", f"{'online' if here else 'away'}, to be replaced"
-    return ("online", "online") if here else ("away", "away")
+        # A node that is being replaced may still be online, and the other pages show it as such.
+        return "lost", f"{'online' if is_online else 'away'}, to be replaced"
+    return ("online", "online") if is_online else ("away", "away")
 
 
 def _arc(threshold: int, participants: int) -> str:
-    """A circle of radius 15 round the origin, from the top, as far as threshold / participants."""
+    """Return the SVG path of an arc that starts at the top and covers threshold/participants of a circle.
+
+    The circle has radius 15 and is centred on the origin.
+    """
     if threshold >= participants:
         return "M0 -15 A15 15 0 1 1 -0.01 -15"
     angle = 2 * pi * threshold / participants
     return f"M0 -15 A15 15 0 {int(angle > pi)} 1 {15 * sin(angle):.2f} {-15 * cos(angle):.2f}"
 
 
-# the states of a request
+# The state diagram of a request.
 
 _STATE_W, _STATE_H, _STATE_X, _STATE_Y = 138, 40, 178, 130
 
 
 @dataclass(frozen=True)
 class DrawnState:
+    """The position of one state in the diagram."""
+
     name: str
     x: int
     y: int
@@ -178,35 +208,41 @@ class DrawnState:
 
 @dataclass(frozen=True)
 class StateMachine:
+    """The layout of the request state diagram."""
+
     width: int
     height: int
     states: tuple[DrawnState, ...]
-    arrows: tuple[tuple[str, str, str], ...]  # from, to, path
+    arrows: tuple[tuple[str, str, str], ...]  # Each arrow is (from state, to state, SVG path).
 
 
 def state_machine(current: str = "") -> StateMachine:
-    """Drawn from TRANSITIONS: states that lead on in the upper row, final ones below."""
+    """Lay out `TRANSITIONS`, with non-final states in the upper row and final states in the lower row.
+
+    The state `current` is highlighted.
+    """
     ranks = _ranks(TRANSITIONS)
-    going = sorted((state for state in ranks if state in TRANSITIONS), key=lambda state: ranks[state])
+    non_final = sorted((state for state in ranks if state in TRANSITIONS), key=lambda state: ranks[state])
     final = sorted(
         (state for state in ranks if state not in TRANSITIONS), key=lambda state: (ranks[state], state)
     )
-    places = {state: (10 + column * _STATE_X, 60) for column, state in enumerate(going)}
-    places |= {state: (10 + column * _STATE_X, 60 + _STATE_Y) for column, state in enumerate(final)}
+    positions = {state: (10 + column * _STATE_X, 60) for column, state in enumerate(non_final)}
+    positions |= {state: (10 + column * _STATE_X, 60 + _STATE_Y) for column, state in enumerate(final)}
     states = tuple(
-        DrawnState(state, *places[state], state not in TRANSITIONS, state == current) for state in places
+        DrawnState(state, *positions[state], state not in TRANSITIONS, state == current)
+        for state in positions
     )
     arrows = tuple(
-        (str(state), str(to), _path(places[state], places[to]))
-        for state in going
+        (str(state), str(to), _path(positions[state], positions[to]))
+        for state in non_final
         for to in sorted(TRANSITIONS[state])
     )
-    width = 20 + max(len(going), len(final)) * _STATE_X - (_STATE_X - _STATE_W)
+    width = 20 + max(len(non_final), len(final)) * _STATE_X - (_STATE_X - _STATE_W)
     return StateMachine(width, 60 + _STATE_Y + _STATE_H + 12, states, arrows)
 
 
 def _ranks(table: Mapping[State, frozenset[State]]) -> dict[State, int]:
-    """How many steps each state is from the first."""
+    """Return the number of transitions from the initial state to each state."""
     first = State.AWAITING_APPROVAL
     ranks, queue = {first: 0}, deque([first])
     while queue:
@@ -219,13 +255,14 @@ def _ranks(table: Mapping[State, frozenset[State]]) -> dict[State, int]:
 
 
 def _path(start: tuple[int, int], end: tuple[int, int]) -> str:
+    """Return the SVG path of an arrow between the states at two positions."""
     (x1, y1), (x2, y2) = start, end
     half, middle = _STATE_W // 2, _STATE_H // 2
-    if y2 > y1:  # down to a final state
+    if y2 > y1:  # Down to a final state.
         return f"M{x1 + half} {y1 + _STATE_H} L{x2 + half} {y2 - 4}"
-    if x2 - x1 == _STATE_X:  # to the next
+    if x2 - x1 == _STATE_X:  # To the next state in the row.
         return f"M{x1 + _STATE_W} {y1 + middle} L{x2 - 4} {y2 + middle}"
-    # back, or over others: an arc above the row
+    # An arrow that goes back or skips states is an arc above the row.
     lift = 18 + 8 * (abs(x2 - x1) // _STATE_X)
     side = 24 if x2 < x1 else -24
     return f"M{x1 + half - side} {y1} Q{(x1 + x2) // 2 + half} {y1 - 2 * lift} {x2 + half + side} {y2 - 4}"

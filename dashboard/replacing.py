@@ -1,4 +1,4 @@
-"""What pages say of a payment that takes another's place."""
+"""Links on a request's page between a payment and its replacement (a speed-up or a cancellation)."""
 
 from dataclasses import dataclass
 
@@ -10,17 +10,20 @@ from wire.slots import is_replaced
 
 @dataclass(frozen=True)
 class Replacing:
-    """earlier: what the request takes the place of; did: that, in words; later: what takes its own place."""
+    """The requests that a payment replaces (`earlier`) and is replaced by (`later`), if any."""
 
     earlier: TssRequest | None
-    did: str
+    earlier_summary: str
     later: TssRequest | None
 
 
 def replacing(request: TssRequest) -> Replacing:
-    """Raises CanonicalError or WireError for documents that somebody spoilt."""
+    """Return the request's replacement links. An earlier request is linked only if the intents confirm it.
+
+    Raises CanonicalError or WireError if the stored documents are corrupt.
+    """
     earlier = request.replaces
     if earlier is not None and not is_replaced(intent_of(earlier.intent), intent_of(request.intent)):
         earlier = None
-    did = words.named(sentences.sentence_of(earlier), earlier) if earlier else ""
-    return Replacing(earlier, did, request.replaced_by.order_by("-created_at").first())
+    earlier_summary = words.named(sentences.sentence_of(earlier), earlier) if earlier else ""
+    return Replacing(earlier, earlier_summary, request.replaced_by.order_by("-created_at").first())

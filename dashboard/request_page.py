@@ -1,4 +1,4 @@
-"""Everything that the page of one request shows."""
+"""The template contexts of a request's page and its ceremony page."""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -49,7 +49,7 @@ _OWN_WORDS = {
 
 @dataclass(frozen=True)
 class Signature:
-    """What a holder signed. key: node or passkey."""
+    """A holder's signed decision. `key` is "node" or "passkey", depending on which key signed."""
 
     decision: str
     key: str
@@ -59,8 +59,11 @@ class Signature:
 
 @dataclass(frozen=True)
 class Ballot:
-    """One holder in one vote. decision: "" while it is open, also where a signature is still lacking; counts:
-    whether its approval would count."""
+    """One holder's part in one vote.
+
+    `decision` is "" until the holder has decided with all required signatures. `counts` is true if the
+    holder's approval would count. `mine` is true if the viewer owns the holder.
+    """
 
     name: str
     node_id: str
@@ -72,7 +75,10 @@ class Ballot:
 
 @dataclass(frozen=True)
 class Meter:
-    """One vote. side: source or target; type: of the request."""
+    """The progress of one vote: `have` of `need` approvals.
+
+    `side` is "source" or "target", and `type` is the type of the request.
+    """
 
     side: str
     have: int
@@ -90,26 +96,26 @@ class Meter:
 
 
 def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
-    """What changes while somebody looks."""
+    """Return the context of the parts of the request's page that are refreshed while it is open."""
     explanation = explain(request)
     names = names_by_node(request)
     entries = timeline(request)["entries"]
-    labels = audit_names.of(entry.get("actor", "") for entry in entries)
+    actor_names = audit_names.of(entry.get("actor", "") for entry in entries)
     ceremonies = list(request.ceremonies.order_by("-attempt"))
     try:
-        meaning, damage = sentences.meaning(request), ""
+        summary, damage = sentences.meaning(request), ""
     except (CanonicalError, WireError) as error:
-        meaning, damage = None, str(error)
+        summary, damage = None, str(error)
     votes, signed = meters(viewer, request), _messages(request)
     return {
         "tss_request": request,
-        "meaning": meaning,
+        "meaning": summary,
         "damage": damage,
         "explanation": explanation,
         "answer": answers.answer(request, explanation),
-        "deciding": deciding(viewer, request) if meaning else None,
-        "digest_groups": fingerprints.groups(meaning.digest) if meaning else (),
-        "less_protection": meaning is not None and any(change.alarm for change in meaning.changes),
+        "deciding": deciding(viewer, request) if summary else None,
+        "digest_groups": fingerprints.groups(summary.digest) if summary else (),
+        "less_protection": summary is not None and any(change.alarm for change in summary.changes),
         "vault_name": request.vault.name,
         "acts": acts.of_request(viewer, request, unfinished=any(each.unfinished for each in signed)),
         "meters": votes,
@@ -118,7 +124,7 @@ def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
         "expiry": _EXPIRY.get(State(request.state), ""),
         "is_open": request.state in OPEN_STATES,
         "progress": ceremony.progress(ceremonies[0]) if ceremonies else None,
-        "timeline": [_entry(entry, names | labels) for entry in entries],
+        "timeline": [_entry(entry, names | actor_names) for entry in entries],
         "evidence": evidence(request)["evidence"],
     }
 
@@ -127,38 +133,44 @@ def _messages(request: TssRequest) -> tuple[messages.SignedMessage, ...]:
     try:
         return messages.messages(request)
     except (CanonicalError, WireError):
-        return ()  # the page says that the documents are damaged
+        return ()  # The page reports separately that the documents are corrupt.
 
 
 def context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
-    """The whole page; `damage` says why the documents cannot be shown, and then nothing can be approved."""
+    """Return the context of the whole request page.
+
+    If the stored documents are corrupt, `damage` gives the reason and the page offers no way to approve.
+    """
     live = live_context(viewer, request)
-    meaning: Meaning | None = live["meaning"]
+    summary: Meaning | None = live["meaning"]
     return {
         **live,
-        **(_fingerprint(meaning.digest) if meaning else {}),
-        "members": members(request, meaning) if meaning else (),
+        **(_fingerprint(summary.digest) if summary else {}),
+        "members": members(request, summary) if summary else (),
         "note": request.description,
         "note_warnings": neutral(request.description).warnings,
-        "asked": _asked(request, meaning),
-        "risks": risks.risks(request, _uncounted(live["meters"])) if meaning else (),
+        "asked": _asked(request, summary),
+        "risks": risks.risks(request, _uncounted(live["meters"])) if summary else (),
         "vote_script": passkeys.script(),
         "receipt": passkeys.receipt_of(request) if _voted_by_passkey(viewer, request) else "",
         "machine": pictures.state_machine(request.state),
-        "replacing": replacing(request) if meaning and request.type == RequestType.SIGN else None,
+        "replacing": replacing(request) if summary and request.type == RequestType.SIGN else None,
     }
 
 
 def _uncounted(meters: tuple[Meter, ...]) -> list[str]:
-    return sorted({each.name for meter in meters for each in meter.ballots if not each.counts})
+    return sorted({ballot.name for meter in meters for ballot in meter.ballots if not ballot.counts})
 
 
 def _own_word(meters: tuple[Meter, ...]) -> str:
-    """What the viewer has decided, "" for nothing."""
-    said = {
-        Decision(each.decision) for meter in meters for each in meter.ballots if each.mine and each.decision
+    """Return a sentence about the viewer's decision, or "" if they made none or their holders disagree."""
+    decisions = {
+        Decision(ballot.decision)
+        for meter in meters
+        for ballot in meter.ballots
+        if ballot.mine and ballot.decision
     }
-    return _OWN_WORDS[said.pop()] if len(said) == 1 else ""
+    return _OWN_WORDS[decisions.pop()] if len(decisions) == 1 else ""
 
 
 def _voted_by_passkey(viewer: Viewer, request: TssRequest) -> bool:
@@ -167,7 +179,7 @@ def _voted_by_passkey(viewer: Viewer, request: TssRequest) -> bool:
 
 
 def live_ceremony_context(request: TssRequest) -> dict[str, Any]:
-    """The attempts of a request, the newest first, each with its picture."""
+    """Return the context of the ceremony page: the request's attempts, newest first, each with a diagram."""
     rows = Ceremony.objects.filter(request=request).order_by("-attempt")
     attempts = [ceremony.progress(row) for row in rows]
     explanation = explain(request)
@@ -176,13 +188,15 @@ def live_ceremony_context(request: TssRequest) -> dict[str, Any]:
         "explanation": explanation,
         "answer": answers.answer(request, explanation),
         "is_open": request.state in OPEN_STATES,
-        "attempts": [(each, pictures.swim_lanes(each)) for each in attempts],
+        "attempts": [(attempt, pictures.swim_lanes(attempt)) for attempt in attempts],
         "say": attempts[0].summary if attempts and attempts[0].running else explanation["summary"],
     }
 
 
 def meters(viewer: Viewer, request: TssRequest) -> tuple[Meter, ...]:
-    """How each vote stands; reads `voters` with owners and `approvals`."""
+    """Return the progress of each of the request's votes. Prefetch `voters` with their owners, and
+    `approvals`.
+    """
     decisions = decisions_of(request)
     signatures: dict[str, list[Signature]] = {}
     for row in sorted(approvals_of(request), key=lambda row: row.received_at):
@@ -216,32 +230,34 @@ def meters(viewer: Viewer, request: TssRequest) -> tuple[Meter, ...]:
 
 @dataclass(frozen=True)
 class NamedMember(MemberChange):
-    """A member with its fingerprint and what this site calls it, which the intent does not say."""
+    """A member of the roster, with its fingerprint and its display name, which is not part of the intent."""
 
-    words: str
+    fingerprint: str
     name: str
 
 
-def members(request: TssRequest, meaning: Meaning) -> tuple[NamedMember, ...]:
+def members(request: TssRequest, summary: Meaning) -> tuple[NamedMember, ...]:
+    """Return the members that the request affects, with their names and fingerprints."""
     names = {voter.node_id: _name(voter) for voter in request.voters.all()}
     return tuple(
         NamedMember(
-            each.node_id,
-            each.service,
-            each.fate,
-            fingerprints.node_words(each.node_id),
-            names.get(each.node_id, ""),
+            member.node_id,
+            member.service,
+            member.fate,
+            fingerprints.node_words(member.node_id),
+            names.get(member.node_id, ""),
         )
-        for each in meaning.members
+        for member in summary.members
     )
 
 
 def _name(voter: Voter) -> str:
-    """The holder's name; the node's too where that has another, as after a replacement."""
+    """Return the holder's name, plus the node's name if that differs, as it may after a replacement."""
     return voter.name if voter.name == voter.node.name else f"{voter.name} (node {voter.node.name})"
 
 
 def _fingerprint(digest: str) -> dict[str, Any]:
+    """Return the context that shows a digest as hex, as words and as a QR code."""
     return {
         "digest": digest,
         "digest_words": fingerprints.words(bytes.fromhex(digest)).split(),
@@ -249,11 +265,11 @@ def _fingerprint(digest: str) -> dict[str, Any]:
     }
 
 
-def _asked(request: TssRequest, meaning: Meaning | None) -> dict[str, Any]:
-    """Who asked, by the intent: a member or a robot of the organisation, and the key that signed."""
-    if meaning is None:
+def _asked(request: TssRequest, summary: Meaning | None) -> dict[str, Any]:
+    """Return the context for the intent's requester: a member or service account, and its API key."""
+    if summary is None:
         return {}
-    requester = meaning.intent.requester
+    requester = summary.intent.requester
     key = ApiKey.objects.filter(public_key=requester.api_key).first() if requester.api_key else None
     member = request.requester_member
     return {
@@ -266,27 +282,27 @@ def _asked(request: TssRequest, meaning: Meaning | None) -> dict[str, Any]:
     }
 
 
-def _entry(entry: dict[str, Any], known: dict[str, str]) -> dict[str, Any]:
-    """A line of the timeline for people. known: names by node id, and by label of the audit log."""
+def _entry(entry: dict[str, Any], names: dict[str, str]) -> dict[str, Any]:
+    """Return the context of one timeline entry. `names` maps node ids and audit log labels to names."""
     detail = entry.get("detail", {})
-    said = [str(detail[name]) for name in ("ended", "reason") if detail.get(name)]
+    details = [str(detail[name]) for name in ("ended", "reason") if detail.get(name)]
     if entry["kind"] == "introduced":
-        said.append(known.get(detail["node"], detail["node"]))
+        details.append(names.get(detail["node"], detail["node"]))
     if "round" in detail and entry["kind"] == "round_complete":
-        said.append(f"round {detail['round']}")
+        details.append(f"round {detail['round']}")
     if "attempt" in detail:
-        said.append(f"attempt {detail['attempt']}")
+        details.append(f"attempt {detail['attempt']}")
     if blamed := detail.get("blamed_node_ids"):
-        said.append("blamed " + ", ".join(known.get(each, each) for each in blamed))
+        details.append("blamed " + ", ".join(names.get(node_id, node_id) for node_id in blamed))
     actor = entry.get("actor", "")
     return {
         "time": datetime.fromtimestamp(entry["time"] / 1000, tz=UTC),
         "what": words.name_of(entry["kind"]),
         "state": entry.get("state", ""),
-        "who": entry.get("name") or known.get(actor) or _SITE.get(actor.partition(":")[0], actor),
-        "words": ", ".join(said),
+        "who": entry.get("name") or names.get(actor) or _SITE.get(actor.partition(":")[0], actor),
+        "words": ", ".join(details),
     }
 
 
-# Who acts without a name of its own.
+# Display names for actors that have no row of their own.
 _SITE = {"system": "the site"}

@@ -1,4 +1,4 @@
-"""Reads behind the pages; everything is seen through a viewer."""
+"""Database queries for the dashboard's pages, limited to what the viewer may see."""
 
 import uuid
 from collections.abc import Iterable, Sequence
@@ -43,8 +43,11 @@ _MANY = 100
 
 @dataclass(frozen=True)
 class Waiting:
-    """A request that waits. mine: the viewer's own nodes whose vote is open; sentence: "" where its documents
-    are damaged."""
+    """A request in the inbox.
+
+    `sentence` is its summary, or "" if its documents are corrupt. `mine` are the viewer's nodes that have not
+    voted yet.
+    """
 
     request: TssRequest
     sentence: str
@@ -53,9 +56,10 @@ class Waiting:
 
 
 def open_votes() -> "QuerySet[Voter]":
-    """Voters who are asked, so without the requester's own among source holders (R14), and did not decide.
+    """Return the voters whose vote is needed and who have not decided yet.
 
-    A holder whose card asks for a passkey's signature beside its node's has decided with both (R7).
+    The requester's own source holders are excluded (R14). If a holder's card requires a passkey's signature
+    as well as the node's, an approval is complete only with both (R7).
     """
     signed = Approval.objects.filter(request=OuterRef("request"), node=OuterRef("node"))
     by_node, by_passkey = (signed.filter(kind=kind) for kind in (SignedBy.NODE, SignedBy.PASSKEY))
@@ -66,19 +70,19 @@ def open_votes() -> "QuerySet[Voter]":
 
 
 def inbox(viewer: Viewer, *, page: int = 1, size: int = INBOX_PAGE) -> tuple[list[Waiting], bool]:
-    """A page of the requests that wait for this viewer, those with the least time left first; and whether
-    there are more."""
+    """Return one page of the viewer's inbox, soonest expiry first, and whether there are more pages."""
     start = (page - 1) * size
     rows = list(_waiting(viewer).order_by("expires_at", "id")[start : start + size + 1])
     return [_of_viewer(viewer, row) for row in rows[:size]], len(rows) > size
 
 
 def number_waiting(viewer: Viewer) -> int:
-    """How many wait for this viewer, counted up to a hundred."""
+    """Return the number of requests in the viewer's inbox, counting up to 100."""
     return _waiting(viewer).prefetch_related(None).values("pk")[:_MANY].count()
 
 
 def _waiting(viewer: Viewer) -> "QuerySet[TssRequest]":
+    """Return the requests that await the viewer's vote, or any vote in an organisation they administer."""
     mine = open_votes().filter(request=OuterRef("pk"), node__owner__user=viewer.user)
     rows = TssRequest.objects.filter(state=State.AWAITING_APPROVAL)
     if not viewer.everything:
@@ -100,7 +104,7 @@ def _of_viewer(viewer: Viewer, request: TssRequest) -> Waiting:
 
 
 def own_open_votes(viewer: Viewer, request: TssRequest) -> tuple[Voter, ...]:
-    """The viewer's own nodes that are asked and have not decided; reads `voters` with owners, `approvals`."""
+    """Return the viewer's voters that have not decided. Prefetch `voters` with owners, and `approvals`."""
     decided = decisions_of(request)
     return tuple(
         voter
@@ -112,7 +116,7 @@ def own_open_votes(viewer: Viewer, request: TssRequest) -> tuple[Voter, ...]:
 
 
 def find_request(viewer: Viewer, request_id: str) -> TssRequest | None:
-    """A request that the viewer may see."""
+    """Return the request with this id, or None if it does not exist or the viewer may not see it."""
     voters = Voter.objects.select_related("node__owner").order_by("pk")
     rows = TssRequest.objects.select_related("vault", "target_group", "organisation", "requester_member")
     rows = rows.prefetch_related(Prefetch("voters", voters), "approvals")
@@ -120,14 +124,14 @@ def find_request(viewer: Viewer, request_id: str) -> TssRequest | None:
 
 
 def find_vault(viewer: Viewer, vault_id: str) -> Vault | None:
-    """A vault that the viewer may see."""
+    """Return the vault with this id, or None if it does not exist or the viewer may not see it."""
     key = parse_id(vault_id)
     rows = Vault.objects.select_related("organisation").prefetch_related("root_keys")
     return None if key is None else viewer.rows(rows, "organisation").filter(pk=key).first()
 
 
 def groups_of(vault: Vault) -> list[Group]:
-    """The vault's groups that are in use or to come, Main first, with holders and their nodes."""
+    """Return the vault's groups that are not retired, Main group first, with their holders and nodes."""
     order = {GroupType.MAIN: 0, GroupType.SIGNING: 1, GroupType.RECOVERY: 2}
     holders = Holder.objects.select_related("node", "replacement").order_by("index")
     rows = Group.objects.filter(vault=vault, retired_at=None).prefetch_related(Prefetch("holders", holders))
@@ -135,7 +139,7 @@ def groups_of(vault: Vault) -> list[Group]:
 
 
 def newest_requests(viewer: Viewer, *, vault: Vault | None = None, limit: int = 10) -> list[TssRequest]:
-    """The newest requests, of one vault or of all."""
+    """Return the newest requests that the viewer may see, optionally of one vault only."""
     rows = viewer.rows(TssRequest.objects.select_related("vault", "target_group"), "organisation")
     if vault is not None:
         return list(rows.filter(vault=vault).order_by("-created_at", "-id")[:limit])
@@ -143,12 +147,13 @@ def newest_requests(viewer: Viewer, *, vault: Vault | None = None, limit: int = 
 
 
 def newest_first(viewer: Viewer, rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
-    # Each in the order of an index: over all organisations that of the ids, which begin with the time.
+    """Order requests from newest to oldest, in a way that an index supports for this viewer."""
+    # Across all organisations the primary key's index is used, because ids start with the creation time.
     return rows.order_by("-id") if viewer.everything else rows.order_by("-created_at", "-id")
 
 
 def under_way(viewer: Viewer, limit: int = 10) -> list[Ceremony]:
-    """Ceremonies that run, the newest first."""
+    """Return the running ceremonies that the viewer may see, newest first."""
     rows = viewer.rows(Ceremony.objects.filter(state=CeremonyState.OPEN), "request__organisation")
     return list(
         rows.select_related("request__vault", "request__target_group").order_by("-started_at")[:limit]
@@ -156,7 +161,7 @@ def under_way(viewer: Viewer, limit: int = 10) -> list[Ceremony]:
 
 
 def failed_lately(viewer: Viewer, limit: int = 5) -> list[TssRequest]:
-    """Requests of the last week that failed, the newest first."""
+    """Return the failed requests of the last seven days that the viewer may see, newest first."""
     rows = viewer.rows(TssRequest.objects.filter(state=State.FAILED), "organisation")
     since = timezone.now() - timedelta(days=7)
     rows = rows.filter(created_at__gt=since, id__gte=since.strftime("%Y%m%d%H%M%S"))
@@ -165,8 +170,11 @@ def failed_lately(viewer: Viewer, limit: int = 5) -> list[TssRequest]:
 
 @dataclass(frozen=True)
 class VaultLine:
-    """A vault in the list. can_sign: enough holders of its Main or a Signing group are online; recoverable: a
-    Recovery group has enough holders that are not being replaced."""
+    """A row of the vault list.
+
+    `can_sign` is true if enough holders of the Main group or of a Signing group are online. `recoverable` is
+    true if a Recovery group has enough holders that are not being replaced.
+    """
 
     vault: Vault
     has_key: bool
@@ -175,18 +183,23 @@ class VaultLine:
 
 
 def vault_lines(viewer: Viewer, limit: int = _MANY) -> list[VaultLine]:
-    """The newest vaults."""
+    """Return the newest vaults that the viewer may see, each with its status."""
     rows = viewer.rows(Vault.objects.all(), "organisation").order_by("-created_at", "-id")[:limit]
     vaults = list(rows)
     ids = [vault.pk for vault in vaults]
-    keyed = set(groups_in_use().filter(vault__in=ids).values_list("vault", flat=True))
+    with_key = set(groups_in_use().filter(vault__in=ids).values_list("vault", flat=True))
     signing = set(able_to_sign().filter(vault__in=ids).values_list("vault", flat=True))
     recovery = set(able_to_recover().filter(vault__in=ids).values_list("vault", flat=True))
-    return [VaultLine(each, each.pk in keyed, each.pk in signing, each.pk in recovery) for each in vaults]
+    return [
+        VaultLine(
+            listed_vault, listed_vault.pk in with_key, listed_vault.pk in signing, listed_vault.pk in recovery
+        )
+        for listed_vault in vaults
+    ]
 
 
 def able_to_sign() -> "QuerySet[Group]":
-    """Main and Signing groups of whose holders enough are online now."""
+    """Return the Main and Signing groups that have enough holders online now to reach their threshold."""
     since = timezone.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
     present = Count("holders", filter=Q(holders__node__last_seen_at__gte=since, holders__status="Valid"))
     rows = groups_in_use().filter(type__in=(GroupType.MAIN, GroupType.SIGNING))
@@ -194,20 +207,23 @@ def able_to_sign() -> "QuerySet[Group]":
 
 
 def able_to_recover() -> "QuerySet[Group]":
-    """Recovery groups that enough holders are left of."""
-    left = Count("holders", filter=Q(holders__status="Valid"))
+    """Return the Recovery groups that have enough valid holders left to reach their threshold."""
+    remaining = Count("holders", filter=Q(holders__status="Valid"))
     rows = groups_in_use().filter(type=GroupType.RECOVERY)
-    return rows.annotate(left=left).filter(left__gte=F("threshold"))
+    return rows.annotate(left=remaining).filter(left__gte=F("threshold"))
 
 
 @dataclass(frozen=True)
 class Health:
-    """The first row of the start page.
+    """The summary tiles at the top of the overview page.
 
-    recoverable: vaults whose keys the backups of enough holders would give back; drills_overdue: nodes with
-    shares that proved no backup lately; oldest_shares: when the oldest share set in use was made; audit_head:
-    sequence and hash of the log's last row; checkpoint: the newest signed one; endpoints: of webhooks, and
-    how many of them fail or were disabled for it.
+    * `recoverable` counts the vaults whose key can be restored from the backups of enough holders.
+    * `drills_overdue` counts the nodes with shares that have no recent restore test.
+    * `oldest_shares` is the creation time of the oldest share set in use.
+    * `audit_head` is the sequence and hash of the audit log's last row, and `checkpoint` is its latest signed
+      checkpoint.
+    * `endpoints` counts the webhook endpoints, and `endpoints_failing` those that are failing or were
+      disabled for failing.
     """
 
     vaults: int
@@ -225,7 +241,7 @@ class Health:
 
 
 def health(viewer: Viewer) -> Health:
-    """How the viewer's vaults are."""
+    """Return the health summary of the vaults, nodes and webhook endpoints that the viewer may see."""
 
     def vaults(groups: "QuerySet[Group]") -> int:
         return viewer.rows(groups, "vault__organisation").values("vault").distinct().count()
@@ -257,11 +273,12 @@ def health(viewer: Viewer) -> Health:
 
 @dataclass(frozen=True)
 class NodeLine:
-    """A node in the list.
+    """A row of the node list.
 
-    groups: in how many groups in use it holds shares; of how many of these the newest share set that it
-    reports is older than the one here (behind) or newer (ahead), in how many it is being replaced, and of how
-    many its share is in no backup (unsaved). backed_up_at: when its newest backup was made.
+    `groups` is the number of groups in use in which the node holds a share. `behind` and `ahead` count the
+    groups for which the node reports an older or a newer share set than the coordinator has. `being_replaced`
+    counts the groups in which the node is being replaced, and `unsaved` those whose share is in no backup.
+    `backed_up_at` is the time of the node's newest backup, and `drilled_at` that of its last restore test.
     """
 
     node: Node
@@ -282,12 +299,12 @@ class NodeLine:
         return online(self.node)
 
     @property
-    def words(self) -> str:
+    def fingerprint(self) -> str:
         return node_words(self.node.tss_node_id)
 
 
 def node_lines(viewer: Viewer, limit: int = 500) -> list[NodeLine]:
-    """The organisations' nodes and the service's own signers, those that were seen last first."""
+    """Return the nodes of the viewer's organisations and the service signers, most recently seen first."""
     rows = Node.objects.all()
     if not viewer.everything:
         rows = rows.filter(Q(organisation__in=viewer.organisations) | Q(kind=NodeKind.SERVICE))
@@ -301,6 +318,9 @@ def node_lines(viewer: Viewer, limit: int = 500) -> list[NodeLine]:
 
 
 def _in_use_by(viewer: Viewer, node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
+    """Return, for each node, one row per group in use in which it holds a share, with epochs and backup
+    times.
+    """
     rows = viewer.rows(backups.holders(), "group__vault__organisation").filter(node__in=node_ids)
     reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node")).values("epoch")
     held: dict[str, list[dict[str, Any]]] = {node_id: [] for node_id in node_ids}
@@ -316,8 +336,8 @@ def _node_line(node: Node, rows: list[dict[str, Any]], backed_up_at: datetime | 
     return NodeLine(
         node,
         groups=len(rows),
-        behind=sum(epoch < known for epoch, known in reported),
-        ahead=sum(epoch > known for epoch, known in reported),
+        behind=sum(epoch < current_epoch for epoch, current_epoch in reported),
+        ahead=sum(epoch > current_epoch for epoch, current_epoch in reported),
         being_replaced=sum(row["status"] == "Changed" for row in rows),
         unsaved=sum(row["backed_up_at"] is None for row in rows),
         backed_up_at=backed_up_at,
@@ -326,7 +346,7 @@ def _node_line(node: Node, rows: list[dict[str, Any]], backed_up_at: datetime | 
 
 
 def audit_rows(request: TssRequest) -> "QuerySet[AuditRow]":
-    """What the audit log says of a request, in the order of the chain."""
+    """Return the audit log rows about a request, in the order of the chain."""
     rows = AuditRow.objects.filter(
         organisation_id=str(request.organisation_id), subject=f"tss_request:{request.id}"
     )
@@ -334,6 +354,6 @@ def audit_rows(request: TssRequest) -> "QuerySet[AuditRow]":
 
 
 def share_set_times(groups: Iterable[Group]) -> dict[uuid.UUID, datetime]:
-    """When the share set that each group uses was made."""
+    """Map each group's id to the creation time of its active share set."""
     sets = ShareSet.objects.filter(group__in=list(groups), active=True)
     return dict(sets.values_list("group_id", "created_at"))

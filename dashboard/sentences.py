@@ -1,4 +1,4 @@
-"""What a request would do, from the documents that the site stored (wire.meaning)."""
+"""Readable summaries of what a request would do, built by `wire.meaning` from the stored documents."""
 
 from dataclasses import replace
 
@@ -12,17 +12,28 @@ from wire.meaning import Context, Documents, Meaning, Quorum
 
 
 def sentence_of(request: TssRequest) -> str:
-    """The verb sentence alone. Raises CanonicalError or WireError for documents that somebody spoilt."""
+    """Return the one-sentence summary of a request.
+
+    Raises CanonicalError or WireError if the stored documents are corrupt.
+    """
     return words.sentence(documents_of(request))
 
 
 def meaning(request: TssRequest) -> Meaning:
-    """All of it. Raises CanonicalError or WireError for documents that are not those of the intent."""
+    """Return the full summary of a request.
+
+    Raises CanonicalError or WireError if the stored documents do not match the intent.
+    """
     documents = documents_of(request)
     return words.meaning(replace(documents, context=_context(request, documents)))
 
 
 def _context(request: TssRequest, documents: Documents) -> Context:
+    """Return the facts for a summary that are not in the documents.
+
+    These are whether a policy change would lift a freeze, and the quorum of the Main group that a recovery
+    replaces.
+    """
     intent = documents.intent
     if intent.type == RequestType.POLICY_CHANGE and request.state in OPEN_STATES:
         freeze = freezes.standing(request.vault_id)
@@ -40,7 +51,10 @@ def _context(request: TssRequest, documents: Documents) -> Context:
 
 
 def documents_of(request: TssRequest) -> Documents:
-    """Raises CanonicalError, or WireError where the intent names others."""
+    """Parse the request's intent, manifests and policies, and check that they belong together.
+
+    Raises CanonicalError or WireError.
+    """
     documents = Documents(
         intent_of(request.intent),
         manifest_of(request.manifest),
@@ -49,8 +63,11 @@ def documents_of(request: TssRequest) -> Documents:
         policy_of(request.new_policy) if request.new_policy else None,
     )
     intent = documents.intent
-    fits = {"digest": intent.digest().hex() == request.digest, "request_id": intent.request_id == request.id}
-    for field, ok in fits.items():
+    checks = {
+        "digest": intent.digest().hex() == request.digest,
+        "request_id": intent.request_id == request.id,
+    }
+    for field, ok in checks.items():
         if not ok:
             raise WireError(f"intent.{field}", "does not belong to what the site stored beside it")
     documents.check_hashes()

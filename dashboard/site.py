@@ -1,4 +1,4 @@
-"""The admin of the site: the framework's, with the approvers' pages around its tables of rows."""
+"""The coordinator's Django admin site, which adds the dashboard's pages to the standard model tables."""
 
 from collections.abc import Callable
 from functools import partial
@@ -17,12 +17,15 @@ import vaults.api.converters  # noqa: F401 - registers <id:...>
 from dashboard import passkeys
 from dashboard.viewers import viewer_of
 
-# Views of the framework that no page here needs; the second looks for rows past the tables' own rules.
+# Django admin views that no page needs. `view_on_site` would also bypass the tables' access rules.
 _UNUSED = ("autocomplete", "view_on_site")
 
 
 class QuorateAdminSite(AdminSite):
-    """Open to members of organisations; the tables of rows stay with staff (audit.read_only_admin)."""
+    """The admin site, open to all members of organisations.
+
+    Access to the model tables is restricted separately, by `audit.read_only_admin`.
+    """
 
     site_header = "Quorate"
     site_title = "Quorate"
@@ -37,13 +40,13 @@ class QuorateAdminSite(AdminSite):
         return viewer_of(request) is not None
 
     def get_urls(self) -> list[Any]:
-        # Models cannot be read before every app is loaded.
+        # Imported late, because models cannot be imported until all apps are loaded.
         from dashboard import downloads, views
 
         def page(view: Callable[..., Any]) -> Callable[..., HttpResponse]:
             return self.admin_view(views.page(self, view))
 
-        own: list[URLPattern | URLResolver] = [
+        dashboard_urls: list[URLPattern | URLResolver] = [
             path("inbox/", page(views.inbox), name="inbox"),
             path("requests/", page(views.request_list), name="requests"),
             path("request/<id:request_id>/", page(views.request_page), name="request"),
@@ -64,11 +67,13 @@ class QuorateAdminSite(AdminSite):
             path("nodes/", page(views.nodes), name="nodes"),
             path("states/", page(views.states), name="states"),
         ]
-        framework = [each for each in super().get_urls() if getattr(each, "name", "") not in _UNUSED]
-        return [*own, *framework]
+        django_urls = [
+            pattern for pattern in super().get_urls() if getattr(pattern, "name", "") not in _UNUSED
+        ]
+        return [*dashboard_urls, *django_urls]
 
     def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> Any:
-        """Made where it is shown: every page is given one, for a sidebar that this site does without."""
+        """Return the app list lazily. Django requests it on every page for a sidebar that we disable."""
         return SimpleLazyObject(partial(super().get_app_list, request, app_label))
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
@@ -76,10 +81,10 @@ class QuorateAdminSite(AdminSite):
 
     def login(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         if request.user.is_authenticated and not self.has_permission(request):
-            raise PermissionDenied  # to log in once more would lead here again
+            raise PermissionDenied  # Another login would only lead back here.
         if passkeys.installed():
-            wanted = request.GET.get(REDIRECT_FIELD_NAME, reverse("admin:index"))
-            return redirect_to_login(wanted, passkeys.LOGIN)
+            next_url = request.GET.get(REDIRECT_FIELD_NAME, reverse("admin:index"))
+            return redirect_to_login(next_url, passkeys.LOGIN)
         return super().login(request, extra_context)
 
     def logout(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
@@ -88,7 +93,7 @@ class QuorateAdminSite(AdminSite):
         return super().logout(request, extra_context)
 
     def password_change(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        # The framework's own counts no tries, asks for no recent login and leaves no trace.
+        # Django's own view has no attempt limit, requires no recent login and writes no audit row.
         if passkeys.installed():
             return HttpResponseRedirect(passkeys.PASSWORD)
         return super().password_change(request, extra_context)

@@ -1,4 +1,4 @@
-"""Who can act if some holders are gone: computed from the rosters of a vault's groups."""
+"""Loss tolerance of a vault: whether it can still sign or be recovered if some of its holders are lost."""
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -7,30 +7,36 @@ from math import comb
 from vaults.models import Group, GroupType, Node, NodeKind
 from wire.quorums import overlap_warning
 
-# Beyond this many states the exact table would take too long for a page.
+# With more states than this, computing the exact table would take too long for a page.
 _MAX_STATES = 50_000
 
 
 @dataclass(frozen=True)
 class Left:
-    """A group without those who are gone. able: enough holders are left; spare: how many more it can lose."""
+    """A group after some nodes are lost. `left` holds the ids of its remaining nodes."""
 
     group: Group
     left: tuple[str, ...]
 
     @property
     def able(self) -> bool:
+        """Return whether enough holders remain to reach the threshold."""
         return len(self.left) >= self.group.threshold
 
     @property
     def spare(self) -> int:
+        """Return how many more holders the group can lose."""
         return len(self.left) - self.group.threshold
 
 
 @dataclass(frozen=True)
 class Outlook:
-    """can_sign: Main or a Signing group is able; can_recover: Main, by a Reshare, or a Recovery group can
-    give new holders shares. Neither: the key is lost unless holders come back."""
+    """What a vault can still do after some nodes are lost.
+
+    `can_sign` is true if the Main group or a Signing group reaches its threshold. `can_recover` is true if
+    the Main group (by a Reshare) or a Recovery group can give shares to new holders. If both are false, the
+    key is lost unless holders return.
+    """
 
     groups: tuple[Left, ...]
     can_sign: bool
@@ -42,13 +48,14 @@ class Outlook:
 
 
 def verdict(can_sign: bool, can_recover: bool) -> str:
+    """Return "safe", "stuck" (can only sign), "recoverable" (can only recover) or "lost"."""
     if can_sign:
         return "safe" if can_recover else "stuck"
     return "recoverable" if can_recover else "lost"
 
 
 def outlook(groups: Sequence[Group], gone: Collection[str]) -> Outlook:
-    """What is left when the nodes of `gone` are. Reads `holders`."""
+    """Return what the vault's groups can still do if the nodes in `gone` are lost. Prefetch `holders`."""
     left = tuple(
         Left(group, tuple(each.node_id for each in group.holders.all() if each.node_id not in gone))
         for group in groups
@@ -58,17 +65,21 @@ def outlook(groups: Sequence[Group], gone: Collection[str]) -> Outlook:
 
 
 def limits(groups: Sequence[Group]) -> list[tuple[Group, str, int]]:
-    """What a limit on each node of a group that signs adds up to, in multiples of it: while all nodes are
-    honest, and with all but one of the needed ones in wrong hands. No node tells its limits."""
-    signing = [each for each in groups if each.type == GroupType.SIGNING]
+    """Return, for each signing group, how many times a per-node spending limit the group can spend in total.
+
+    The first factor applies while all nodes are honest, and the second if t - 1 nodes are compromised. Only
+    factors can be given, because nodes do not disclose their limits. The Main group is used if there is no
+    Signing group.
+    """
+    signing = [group for group in groups if group.type == GroupType.SIGNING]
     return [
-        (each, f"{each.participants / each.threshold:.3g}", each.participants - each.threshold + 1)
-        for each in signing or [each for each in groups if each.type == GroupType.MAIN]
+        (group, f"{group.participants / group.threshold:.3g}", group.participants - group.threshold + 1)
+        for group in signing or [group for group in groups if group.type == GroupType.MAIN]
     ]
 
 
 def overlap_warnings(groups: Sequence[Group]) -> list[tuple[Group, str]]:
-    """Return the groups that can sign and whose quorums need not share an honest node. Reads `holders`."""
+    """Return the signing groups in which two quorums may share no honest node. Prefetch `holders`."""
     members = {
         group: {each.node_id for each in group.holders.all()}
         for group in groups
@@ -85,7 +96,11 @@ def overlap_warnings(groups: Sequence[Group]) -> list[tuple[Group, str]]:
 
 @dataclass(frozen=True)
 class Survival:
-    """lost: how many holders are gone; of all ways to choose them, how many end in each verdict."""
+    """The outcomes when `lost` holders are lost.
+
+    `ways` is the number of ways to choose these holders. The other fields count the choices that lead to each
+    verdict, and `gone` counts those that lose the key.
+    """
 
     lost: int
     ways: int
@@ -95,39 +110,39 @@ class Survival:
     gone: int
 
     def percent(self, ways: int) -> int:
-        """Rounded so that only nothing shows as 0 and only all as 100."""
+        """Return `ways` as a rounded percentage that is 0 only for none and 100 only for all."""
         if ways in (0, self.ways):
             return 100 * (ways == self.ways)
         return min(99, max(1, round(100 * ways / self.ways)))
 
     @property
     def cells(self) -> tuple[tuple[str, int, int], ...]:
-        """(verdict, percent of the ways, the same in tenths for the colour)."""
+        """Return (verdict, percentage, percentage in tenths) for each verdict. Tenths set the colour."""
         counts = {"safe": self.safe, "recoverable": self.recoverable, "stuck": self.stuck, "lost": self.gone}
         percents = {name: self.percent(ways) for name, ways in counts.items()}
         return tuple((name, percent, -(-percent // 10)) for name, percent in percents.items())
 
 
 def table(groups: Sequence[Group]) -> list[Survival] | None:
-    """For each number of lost holders, up to the one at which the key is lost whoever they are, how the
-    vault stands; None where there are too many combinations of groups to count. Reads `holders`.
+    """Return a row of outcomes for each number of lost holders, up to the number that always loses the key.
 
-    Exact: every choice of nodes is counted once, but choices that leave the groups with equal losses are
-    counted together.
+    The result is exact. Every choice of nodes is counted once, and choices that cause the same losses in
+    every group are counted together. Return None if there are too many combinations. Prefetch `holders`.
     """
     fatal = [group.participants - group.threshold + 1 for group in groups]
     members = [{each.node_id for each in group.holders.all()} for group in groups]
     nodes = sorted(set().union(*members)) if members else []
-    # (how many are lost, losses of each group, capped where it makes no more difference) -> number of choices
+    # Maps (number of lost nodes, losses per group) to the number of choices. A group's losses are capped at
+    # the number that puts it below its threshold.
     states: dict[tuple[int, tuple[int, ...]], int] = {(0, (0,) * len(groups)): 1}
     for node in nodes:
         hit = [node in group for group in members]
-        grown = dict(states)
+        next_states = dict(states)
         for (lost, losses), ways in states.items():
             after = tuple(min(n + h, cap) for n, h, cap in zip(losses, hit, fatal, strict=True))
             key = (lost + 1, after)
-            grown[key] = grown.get(key, 0) + ways
-        states = grown
+            next_states[key] = next_states.get(key, 0) + ways
+        states = next_states
         if len(states) > _MAX_STATES:
             return None
     rows = [_row(lost, len(nodes), states, groups, fatal) for lost in range(len(nodes) + 1)]
@@ -142,6 +157,7 @@ def _row(
     groups: Sequence[Group],
     fatal: Sequence[int],
 ) -> Survival:
+    """Add up the states with `lost` lost nodes into one row of the table."""
     counts = dict.fromkeys(("safe", "recoverable", "stuck", "lost"), 0)
     for (number, losses), ways in states.items():
         if number == lost:
@@ -151,6 +167,6 @@ def _row(
 
 
 def _able(types: Collection[str]) -> tuple[bool, bool]:
-    """(can sign, can recover) where groups of these types are able."""
+    """Return (can sign, can recover), given the types of the groups that still reach their threshold."""
     main = GroupType.MAIN in types
     return main or GroupType.SIGNING in types, main or GroupType.RECOVERY in types

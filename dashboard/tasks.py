@@ -1,4 +1,4 @@
-"""Celery tasks: each may run twice or not at all."""
+"""Celery tasks for e-mails to approvers. Each task is safe to run twice or to be lost."""
 
 from celery import shared_task
 from django.conf import settings
@@ -11,7 +11,7 @@ SEND = "dashboard.tasks.send_letter"
 
 @shared_task(name="dashboard.tasks.write_letters")
 def write_letters() -> None:
-    """Write the letters that are due, and ring for each that was not sent."""
+    """Queue the e-mails that are due, and enqueue a send task for each unsent e-mail."""
     if not settings.QUORATE["LETTERS"]:
         return
     letters.write_due()
@@ -21,5 +21,5 @@ def write_letters() -> None:
 
 @shared_task(name=SEND)
 def send_letter(letter_id: int) -> None:
-    """Send one letter."""
+    """Send one queued e-mail."""
     letters.send(letter_id)

@@ -1,7 +1,7 @@
-"""Text that somebody else wrote, made safe to look at (A13).
+"""Sanitising of untrusted text for display (A13).
 
-Templates escape it; here characters that look like others, or that reorder or hide what stands beside them,
-become visible.
+Templates do the HTML escaping. This module reveals characters that imitate other characters, or that reorder
+or hide the text around them.
 """
 
 import unicodedata
@@ -11,13 +11,13 @@ from itertools import groupby
 from wire.scripts import is_visible, script, scripts
 
 MAX_SHOWN = 600
-# More marks than this on one letter are there to cover its neighbours.
+# More combining marks than this on one character can cover the neighbouring text.
 _MAX_MARKS = 2
 
 
 @dataclass(frozen=True)
 class Piece:
-    """A run of text; suspicious: it stands for characters that would not look like what they are."""
+    """A run of text. `suspicious` is true if it shows the code points of deceptive characters."""
 
     text: str
     suspicious: bool
@@ -25,20 +25,20 @@ class Piece:
 
 @dataclass(frozen=True)
 class Neutral:
-    """pieces: what to show, in order; warnings: what was made visible or cut, in words."""
+    """Sanitised text. `pieces` are the runs to show, and `warnings` describe what was replaced or cut off."""
 
     pieces: tuple[Piece, ...]
     warnings: tuple[str, ...]
 
 
 def neutral(text: str, limit: int = MAX_SHOWN) -> Neutral:
-    """`text`, at most `limit` characters of it, with nothing in it that shows as something else."""
+    """Truncate `text` to `limit` characters, and replace each deceptive character with its code point."""
     pieces: list[Piece] = []
-    found: set[str] = set()
+    problems: set[str] = set()
     for is_space, run in groupby(text[:limit], str.isspace):
         word = "".join(run)
-        pieces += _spaces(word, found) if is_space else _word(word, found)
-    warnings = [_WARNINGS[kind] for kind in _WARNINGS if kind in found]
+        pieces += _spaces(word, problems) if is_space else _word(word, problems)
+    warnings = [_WARNINGS[kind] for kind in _WARNINGS if kind in problems]
     if len(text) > limit:
         warnings.append(f"Only the first {limit} of {len(text)} characters are shown.")
     return Neutral(_joined(pieces), tuple(warnings))
@@ -54,46 +54,53 @@ _WARNINGS = {
 }
 
 
-def _spaces(run: str, found: set[str]) -> list[Piece]:
-    return [_as_is(each) if each in " \n\t" else _number(each, "hidden", found) for each in run]
+def _spaces(run: str, problems: set[str]) -> list[Piece]:
+    """Return the runs for whitespace. Any character other than a space, newline or tab is replaced."""
+    return [
+        _as_is(character) if character in " \n\t" else _number(character, "hidden", problems)
+        for character in run
+    ]
 
 
-def _word(word: str, found: set[str]) -> list[Piece]:
+def _word(word: str, problems: set[str]) -> list[Piece]:
+    """Return the runs for one word, and add the kinds of problem that it has to `problems`."""
     mixed = len(scripts(word)) > 1
     pieces, marks = [], 0
-    for each in word:
-        category = unicodedata.category(each)
+    for character in word:
+        category = unicodedata.category(character)
         marks = marks + 1 if category == "Mn" else 0
-        foreign = script(each) not in ("LATIN", "")
-        if category[0] in "CZ" or not is_visible(each):
-            pieces.append(_number(each, "hidden", found))
+        foreign = script(character) not in ("LATIN", "")
+        if category[0] in "CZ" or not is_visible(character):
+            pieces.append(_number(character, "hidden", problems))
         elif marks > _MAX_MARKS:
-            pieces.append(_number(each, "marks", found))
-        elif _dressed_up(each) or (mixed and foreign):
-            pieces.append(_number(each, "mixed", found))
+            pieces.append(_number(character, "marks", problems))
+        elif _dressed_up(character) or (mixed and foreign):
+            pieces.append(_number(character, "mixed", problems))
         else:
             if foreign:
-                found.add("foreign")
-            pieces.append(_as_is(each))
+                problems.add("foreign")
+            pieces.append(_as_is(character))
     return pieces
 
 
 def _dressed_up(character: str) -> bool:
-    """Whether it is another form of an ASCII character: full width, mathematical, circled."""
-    plain = unicodedata.normalize("NFKC", character)
-    return not character.isascii() and plain.isascii() and plain.isalnum()
+    """Return whether the character is a variant of an ASCII one: full-width, mathematical or circled."""
+    normalized = unicodedata.normalize("NFKC", character)
+    return not character.isascii() and normalized.isascii() and normalized.isalnum()
 
 
 def _as_is(character: str) -> Piece:
     return Piece(character, False)
 
 
-def _number(character: str, kind: str, found: set[str]) -> Piece:
-    found.add(kind)
+def _number(character: str, kind: str, problems: set[str]) -> Piece:
+    """Return a run that shows the character's code point, and add `kind` to `problems`."""
+    problems.add(kind)
     return Piece(f"[U+{ord(character):04X}]", True)
 
 
 def _joined(pieces: list[Piece]) -> tuple[Piece, ...]:
+    """Merge adjacent runs that are all suspicious or all harmless."""
     return tuple(
         Piece("".join(piece.text for piece in run), suspicious)
         for suspicious, run in groupby(pieces, lambda piece: piece.suspicious)

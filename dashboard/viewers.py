@@ -1,4 +1,4 @@
-"""Who looks, and what they may see: the site's administrator everything, a member its own organisations."""
+"""Dashboard permissions: a superuser sees everything, and a member sees their own organisations."""
 
 import uuid
 from dataclasses import dataclass
@@ -17,9 +17,14 @@ _KEPT = "quorate_viewer"
 
 @dataclass(frozen=True)
 class Viewer:
-    """everything: the site's administrator; organisations: those of which the user is a member; administers:
-    those in which requests that wait for others are shown too; works_in: those in which the user may ask for
-    requests, and call them off."""
+    """The logged-in user with their permissions.
+
+    * `everything` is true for the coordinator's administrator, who sees all organisations.
+    * `organisations` are the organisations of which the user is a member.
+    * `administers` are those that the user administers. The user's inbox also shows their requests that wait
+      for other members.
+    * `works_in` are those in which the user may create and cancel requests.
+    """
 
     user: User
     everything: bool
@@ -28,18 +33,21 @@ class Viewer:
     works_in: frozenset[uuid.UUID]
 
     def owns(self, node: Node) -> bool:
-        """Whether the node is the viewer's own; reads its owner."""
+        """Return whether the viewer owns the node. Load `owner` with the node."""
         return node.owner is not None and node.owner.user_id == self.user.pk
 
     def rows(self, rows: "QuerySet[M]", organisation_path: str) -> "QuerySet[M]":
-        """Those of the rows that this viewer may see."""
+        """Filter a queryset to the rows that the viewer may see.
+
+        `organisation_path` is the ORM lookup from the model to its organisation.
+        """
         if self.everything:
             return rows
         return rows.filter(**{f"{organisation_path}__in": self.organisations})
 
 
 def viewer_of(request: HttpRequest) -> Viewer | None:
-    """The viewer behind a request, None for nobody with anything to see; read once a request."""
+    """Return the viewer of an HTTP request (cached on the request), or None if the user has no access."""
     if not hasattr(request, _KEPT):
         setattr(request, _KEPT, _find(request))
     viewer: Viewer | None = getattr(request, _KEPT)

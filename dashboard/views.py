@@ -1,4 +1,4 @@
-"""The pages. Each is a GET that reads as its viewer and changes nothing."""
+"""The dashboard's read-only pages. Each handles GET and shows only what the viewer may see."""
 
 from collections.abc import Callable, Mapping
 from functools import wraps
@@ -27,9 +27,9 @@ _MAX_PAGE = 1000
 
 
 def page(site: AdminSite, view: Callable[..., Any]) -> Callable[..., HttpResponse]:
-    """Give a view its viewer, its answer the site's frame, and what is not there a page that says so.
+    """Wrap a dashboard view: pass it the viewer, add the admin site's context, and render Http404 as a page.
 
-    A view returns (template, context), or a whole answer.
+    The wrapped view returns either (template, context) or a complete response.
     """
 
     @wraps(view)
@@ -37,16 +37,16 @@ def page(site: AdminSite, view: Callable[..., Any]) -> Callable[..., HttpRespons
     @never_cache
     def show(request: HttpRequest, **arguments: str) -> HttpResponse:
         viewer = viewer_of(request)
-        if viewer is None:  # admin_view lets nobody in who is none
+        if viewer is None:  # `admin_view` has already refused such users.
             raise PermissionDenied
         status = 200
         try:
-            answer = view(request, viewer, **arguments)
+            result = view(request, viewer, **arguments)
         except Http404 as missing:
-            status, answer = 404, ("dashboard/missing.html", {"title": "Not found", "what": str(missing)})
-        if isinstance(answer, HttpResponse):
-            return answer
-        template, context = answer
+            status, result = 404, ("dashboard/not_found.html", {"title": "Not found", "what": str(missing)})
+        if isinstance(result, HttpResponse):
+            return result
+        template, context = result
         return TemplateResponse(request, template, {**site.each_context(request), **context}, status=status)
 
     return show
@@ -56,7 +56,7 @@ Page = tuple[str, dict[str, Any]]
 
 
 def overview(request: HttpRequest) -> dict[str, Any]:
-    """What the start page shows beside the tables."""
+    """Return the context that the overview page shows in addition to the model tables."""
     viewer = viewer_of(request)
     if viewer is None:
         return {}
@@ -72,8 +72,9 @@ def overview(request: HttpRequest) -> dict[str, Any]:
 
 
 def inbox(request: HttpRequest, viewer: Viewer) -> Page:
+    """Show one page of the requests that are waiting for approval."""
     number = request.GET.get("page", "1")
-    # By length first: Python refuses to read numbers of thousands of digits.
+    # Check the length first, because `int` refuses numbers with thousands of digits.
     if not number.isdecimal() or len(number) > 9 or not 1 <= int(number) <= _MAX_PAGE:
         raise Http404("page")
     waiting, more = selectors.inbox(viewer, page=int(number))
@@ -87,12 +88,13 @@ def inbox(request: HttpRequest, viewer: Viewer) -> Page:
 
 
 def request_list(request: HttpRequest, viewer: Viewer) -> Page:
-    found, query = finding.find(viewer, request.GET), request.GET.copy()
-    query["after"] = found.next
+    """Show the searchable list of requests."""
+    results, query = finding.find(viewer, request.GET), request.GET.copy()
+    query["after"] = results.next
     return "dashboard/requests.html", {
         "title": "Requests",
-        "found": found,
-        "older": query.urlencode() if found.next else "",
+        "found": results,
+        "older": query.urlencode() if results.next else "",
     }
 
 
@@ -107,6 +109,7 @@ def request_page(request: HttpRequest, viewer: Viewer, request_id: str) -> Page:
 
 
 def request_live(request: HttpRequest, viewer: Viewer, request_id: str) -> JsonResponse:
+    """Return the current HTML of the changing parts of a request's page, for live.js."""
     row = found_request(viewer, request_id)
     context = requests.live_context(viewer, row)
     parts = ("decide", "status", "messages", "meters", "timeline")
@@ -114,6 +117,7 @@ def request_live(request: HttpRequest, viewer: Viewer, request_id: str) -> JsonR
 
 
 def ceremony(request: HttpRequest, viewer: Viewer, request_id: str) -> Page:
+    """Show the progress of each attempt of a request's ceremony."""
     row = found_request(viewer, request_id)
     return "dashboard/ceremony.html", {
         "title": "Ceremony",
@@ -123,16 +127,25 @@ def ceremony(request: HttpRequest, viewer: Viewer, request_id: str) -> Page:
 
 
 def ceremony_live(request: HttpRequest, viewer: Viewer, request_id: str) -> JsonResponse:
+    """Return the current HTML of the changing parts of a ceremony page, for live.js."""
     row = found_request(viewer, request_id)
     context = requests.live_ceremony_context(row)
     return _live(request, context["say"], context, ("status", "lanes"))
 
 
-def _live(request: HttpRequest, say: str, context: Mapping[str, Any], parts: tuple[str, ...]) -> JsonResponse:
-    """parts: what is to stand in each part now; say: for screen readers; open: whether to ask again."""
-    shown = {name: render_to_string(f"dashboard/parts/{name}.html", dict(context), request) for name in parts}
+def _live(
+    request: HttpRequest, announcement: str, context: Mapping[str, Any], parts: tuple[str, ...]
+) -> JsonResponse:
+    """Render the named template parts into the JSON response that live.js polls.
+
+    `announcement` is the text for screen readers. The response's `open` tells the script whether to keep
+    polling.
+    """
+    html_parts = {
+        name: render_to_string(f"dashboard/parts/{name}.html", dict(context), request) for name in parts
+    }
     state, is_open = context["tss_request"].state, context["is_open"]
-    return JsonResponse({"state": state, "open": is_open, "say": say, "parts": shown})
+    return JsonResponse({"state": state, "open": is_open, "say": announcement, "parts": html_parts})
 
 
 def vaults(request: HttpRequest, viewer: Viewer) -> Page:
@@ -141,11 +154,12 @@ def vaults(request: HttpRequest, viewer: Viewer) -> Page:
 
 
 def vault(request: HttpRequest, viewer: Viewer, vault_id: str) -> Page:
+    """Show a vault's page. The `gone` query parameter lists the nodes that the what-if simulation removes."""
     row = found_vault(viewer, vault_id)
     groups = selectors.groups_of(row)
     in_use = [group for group in groups if group.status == "Valid"]
     gone = frozenset(request.GET.getlist("gone"))
-    holders = {each.node_id: each for group in in_use for each in group.holders.all()}
+    holders = {group_holder.node_id: group_holder for group in in_use for group_holder in group.holders.all()}
     times = selectors.share_set_times(groups)
     return "dashboard/vault.html", {
         "title": f"Vault {row.name}",
@@ -179,11 +193,11 @@ def group(request: HttpRequest, viewer: Viewer, vault_id: str, group_id: str) ->
 
 def nodes(request: HttpRequest, viewer: Viewer) -> Page:
     lines = selectors.node_lines(viewer)
-    most = max((line.groups for line in lines), default=0)
+    max_groups = max((line.groups for line in lines), default=0)
     return "dashboard/nodes.html", {
         "title": "Nodes",
         "lines": lines,
-        "most": most,
+        "most": max_groups,
         "acts": acts.of_nodes(viewer),
         "administers": viewer.administers,
         "works_in": viewer.works_in,
@@ -191,11 +205,12 @@ def nodes(request: HttpRequest, viewer: Viewer) -> Page:
 
 
 def states(request: HttpRequest, viewer: Viewer) -> Page:
+    """Show the diagram of the request states."""
     return "dashboard/states.html", {"title": "States of a request", "machine": pictures.state_machine()}
 
 
 def found_request(viewer: Viewer, request_id: str) -> TssRequest:
-    """Raises Http404."""
+    """Return the request with this id. Raises Http404 if it does not exist or the viewer may not see it."""
     row = selectors.find_request(viewer, request_id)
     if row is None:
         raise Http404("request")
@@ -203,7 +218,7 @@ def found_request(viewer: Viewer, request_id: str) -> TssRequest:
 
 
 def found_vault(viewer: Viewer, vault_id: str) -> Vault:
-    """Raises Http404."""
+    """Return the vault with this id. Raises Http404 if it does not exist or the viewer may not see it."""
     row = selectors.find_vault(viewer, vault_id)
     if row is None:
         raise Http404("vault")

@@ -1,4 +1,4 @@
-"""What pages call types, states and reasons, whose names in the API are for programs."""
+"""Display labels for the API's request types, states, group types and timeline events."""
 
 import re
 from functools import lru_cache
@@ -77,7 +77,7 @@ _NAMES: dict[str, str] = {**TYPES, **STATES, **_GROUP_WORDS, **_EVENTS}
 _GROUP = re.compile(r"\b(?:the (former ))?(Main|Signing|Recovery) group [0-9a-f]{8}\b")
 _RULES = re.compile(r" \((?:[RPNAWTDC]\d\d?(?:, )?)+\)")
 _TERMS = {
-    # In sentences.
+    # Terms that are replaced inside sentences.
     "KeyGenFromKeyGroup": "request for shares of another group",
     "TSS request": "request",
     "SigningGroup": "Signing group",
@@ -98,23 +98,26 @@ _TERM = re.compile("|".join(map(re.escape, _TERMS)))
 
 
 def name_of(term: str) -> str:
-    """A type, a state or another single word of the API, as people say it."""
+    """Return the display label of a type, state or other single term of the API."""
     return _NAMES.get(term, term.replace("_", " "))
 
 
 def plain(sentence: str) -> str:
-    """A sentence of ours that was written for callers of the API too; never text of others."""
-    return _TERM.sub(lambda found: _TERMS[found[0]], _RULES.sub("", sentence))
+    """Replace the API's terms in a sentence with display labels, and remove rule numbers.
+
+    Use this only for the coordinator's own sentences, never for user-supplied text.
+    """
+    return _TERM.sub(lambda match: _TERMS[match[0]], _RULES.sub("", sentence))
 
 
 def named(sentence: str, request: TssRequest) -> str:
-    """What a request would do, with names where the signed text has the beginnings of ids; reads `vault`."""
+    """Replace the vault and group ids in a request's summary with names. Load `vault` with the request."""
     vault = f"vault {short(str(request.vault_id))}"
     return _GROUP.sub(r"the \1\2 group", sentence.replace(vault, f"vault “{request.vault.name}”"))
 
 
 def title(request: TssRequest) -> str:
-    """What a request is called; reads `target_group`."""
+    """Return the display title of a request. Load `target_group` with the request."""
     if request.type == RequestType.SIGN:
         return _signs(request.intent)
     if request.type == RequestType.KEY_GEN_FROM_KEY_GROUP:
@@ -134,10 +137,11 @@ def group_name(group: Group) -> str:
 
 @lru_cache(maxsize=2048)
 def _signs(intent: str) -> str:
+    """Return the title of a Sign request from its intent: "Pay", "Sign a text" or "Sign"."""
     try:
         effects = list(chain.from_iterable(each.effects for each in intent_of(intent).readings))
     except (CanonicalError, WireError):
-        effects = []  # the page says that the documents are damaged
+        effects = []  # The page reports separately that the documents are corrupt.
     if all(map(is_clear, effects)) and any(isinstance(each, Pay) and each.to != NETWORK for each in effects):
         return "Pay"
     return "Sign a text" if effects and all(isinstance(each, Text) for each in effects) else "Sign"

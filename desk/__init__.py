@@ -1,1 +1,1 @@
-"""What people do from the pages: forms, behind which the API's own services work, with its permissions."""
+"""The dashboard's forms and their views, which call the API's services with the same permissions."""

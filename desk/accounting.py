@@ -1,4 +1,4 @@
-"""Payments as a sheet for the books: what was signed, to whom, who asked and who approved."""
+"""The CSV export of payments for accounting: amounts, recipients, requesters and approvers."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -41,38 +41,49 @@ _MAX_ROWS = 10_000
 
 @page
 def payments(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    """Of everything that was asked to be signed, a line for each payment in it, the newest first."""
-    desk = at_desk(request, organisation_id, "mpc_key_group.read")
-    rows = TssRequest.objects.filter(organisation=desk.organisation, type=RequestType.SIGN)
+    """Return a CSV file with one row per payment in the organisation's Sign requests, newest first."""
+    ctx = at_desk(request, organisation_id, "mpc_key_group.read")
+    rows = TssRequest.objects.filter(organisation=ctx.organisation, type=RequestType.SIGN)
     rows = rows.select_related("vault", "requester_member").prefetch_related("approvals", "voters")
-    found = rows.order_by("-created_at", "-id")[:_MAX_ROWS]
-    lines = (line for row in found.iterator(200) for line in _lines(row))
+    newest = rows.order_by("-created_at", "-id")[:_MAX_ROWS]
+    lines = (line for row in newest.iterator(200) for line in _lines(row))
     return sheet(f"payments-{timezone.now():%Y-%m-%d}", _HEAD, lines)
 
 
 def _lines(request: TssRequest) -> Iterator[tuple[Any, ...]]:
+    """Yield one CSV row for each effect of a Sign request, except for network fees."""
     try:
-        readings, book = intent_of(request.intent).readings, policy_of(request.policy).book
+        payloads, address_book = intent_of(request.intent).readings, policy_of(request.policy).book
     except (CanonicalError, WireError):
-        return  # damaged, and so never signed
+        return  # The documents are corrupt, so the request was never signed.
     names = {voter.node_id: voter.name for voter in request.voters.all()}
     approved = {row.node_id: None for row in approvals_of(request) if row.decision == Decision.APPROVE}
-    asked = request.requester_member.name if request.requester_member else "a program"
-    end = (asked, ", ".join(names.get(each, each) for each in approved), request.description, request.id)
+    requester = request.requester_member.name if request.requester_member else "a program"
+    end = (
+        requester,
+        ", ".join(names.get(node_id, node_id) for node_id in approved),
+        request.description,
+        request.id,
+    )
     start = (request.created_at, request.vault.name, name_of(request.state))
-    for reading in readings:
-        keys = ", ".join(dict.fromkeys(path_text(item.path) for item in reading.items))
-        for effect in reading.effects:
+    for decoded in payloads:
+        keys = ", ".join(dict.fromkeys(path_text(item.path) for item in decoded.items))
+        for effect in decoded.effects:
             if isinstance(effect, Pay) and effect.to == NETWORK:
-                continue  # the most that a fee may be says nothing for the books
+                continue  # The maximum fee is not the actual fee, so it is of no use for accounting.
             amount = currency = to = address = chain = ""
             if isinstance(effect, Pay):
-                known, payee = book.money(effect.asset), book.payee(effect.asset.chain, effect.to)
-                amount = (
-                    amounts.decimal(effect.amount, known[1]).replace(",", "") if known else str(effect.amount)
+                token_info, recipient = (
+                    address_book.money(effect.asset),
+                    address_book.payee(effect.asset.chain, effect.to),
                 )
-                currency = known[0] if known else f"units of {effect.asset.contract}"
-                to, address = payee.name if payee else "", effect.to
+                amount = (
+                    amounts.decimal(effect.amount, token_info[1]).replace(",", "")
+                    if token_info
+                    else str(effect.amount)
+                )
+                currency = token_info[0] if token_info else f"units of {effect.asset.contract}"
+                to, address = recipient.name if recipient else "", effect.to
                 chain = chains.spoken(effect.asset.chain)
-            said = sentence(effect, book)
-            yield *start, amount, currency, to, address, chain, said, keys, *end
+            description = sentence(effect, address_book)
+            yield *start, amount, currency, to, address, chain, description, keys, *end

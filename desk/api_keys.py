@@ -1,4 +1,4 @@
-"""Keys with which programs call the API."""
+"""Pages for listing, creating and revoking API keys."""
 
 from datetime import UTC, datetime, time
 from typing import Any
@@ -17,13 +17,16 @@ from vaults.text import read_list
 
 @page
 def api_keys(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    desk = at_desk(request, organisation_id)
-    keys = ApiKey.objects.filter(organisation=desk.organisation).select_related("member")
-    return desk.show("api_keys", title="API keys", keys=keys.order_by("revoked_at", "-created_at"))
+    ctx = at_desk(request, organisation_id)
+    keys = ApiKey.objects.filter(organisation=ctx.organisation).select_related("member")
+    return ctx.show("api_keys", title="API keys", keys=keys.order_by("revoked_at", "-created_at"))
 
 
 class NewKey(forms.Form):
-    """member: "" for a program of its own, whose requests nobody's vote is lost by (R14)."""
+    """The form for a new API key.
+
+    `member` is "" for a service account, whose requests do not exclude any member's vote (R14).
+    """
 
     name = forms.CharField(label="Name", max_length=30, help_text="What uses it.")
     member = forms.ChoiceField(
@@ -57,16 +60,17 @@ class NewKey(forms.Form):
 
 @page
 def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    desk = at_desk(request, organisation_id)
-    members = {str(each.pk): each for each in Member.objects.filter(organisation=desk.organisation)}
-    form = NewKey(desk.posted)
+    """Register the API client's public key, or generate a key pair and show its secret once."""
+    ctx = at_desk(request, organisation_id)
+    members = {str(member.pk): member for member in Member.objects.filter(organisation=ctx.organisation)}
+    form = NewKey(ctx.posted)
     field: Any = form.fields["member"]
-    field.choices = [("", "nobody's: a program"), *((key, each.name) for key, each in members.items())]
+    field.choices = [("", "nobody's: a program"), *((key, member.name) for key, member in members.items())]
     if form.is_valid() and check_recent(request, form):
         values = form.cleaned_data
-        asked: dict[str, Any] = {
-            "actor": desk.actor,
-            "organisation": desk.organisation,
+        arguments: dict[str, Any] = {
+            "actor": ctx.actor,
+            "organisation": ctx.organisation,
             "name": values["name"],
             "scopes": ALL_SCOPES if values["scopes"] == "all" else READ_SCOPES,
             "member": members.get(values["member"]),
@@ -75,13 +79,13 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
         }
         try:
             if values["public_key"]:
-                services.register_api_key(public_key=values["public_key"], **asked)
+                services.register_api_key(public_key=values["public_key"], **arguments)
                 return done(reverse("desk:api_keys", args=[organisation_id]))
-            made = services.generate_api_key(**asked)
-            return desk.show("secret", title=f"The secret of {made.api_key.name}", made=made)
+            generated = services.generate_api_key(**arguments)
+            return ctx.show("api_key_secret", title=f"The secret of {generated.api_key.name}", made=generated)
         except ServiceError as error:
             refuse(form, error)
-    return desk.ask(
+    return ctx.ask(
         form,
         title="New API key",
         button="Make the key",
@@ -93,13 +97,13 @@ def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
 @page
 def revoke_key(request: HttpRequest, key_id: str) -> HttpResponse:
     api_key = found(ApiKey.objects.all(), key_id)
-    desk = at_desk(request, api_key.organisation_id)
-    form, back = forms.Form(desk.posted), reverse("desk:api_keys", args=[api_key.organisation_id])
+    ctx = at_desk(request, api_key.organisation_id)
+    form, back = forms.Form(ctx.posted), reverse("desk:api_keys", args=[api_key.organisation_id])
     if form.is_valid():
         try:
-            services.revoke_api_key(actor=desk.actor, api_key=api_key)
+            services.revoke_api_key(actor=ctx.actor, api_key=api_key)
             return done(back)
         except ServiceError as error:
             refuse(form, error)
     lead = "Whatever uses it is shut out from now on. Nothing brings it back."
-    return desk.ask(form, title=f"Revoke {api_key.name}", lead=lead, button="Revoke it", back=back)
+    return ctx.ask(form, title=f"Revoke {api_key.name}", lead=lead, button="Revoke it", back=back)

@@ -1,4 +1,4 @@
-"""Requests: what one would do and whom it needs is shown before it is asked for; and what becomes of one."""
+"""The preview-then-submit flow of forms that create a request, and views to cancel, retry or resubmit one."""
 
 from collections.abc import Callable
 from typing import Any
@@ -20,7 +20,7 @@ SCOPE = "mpc_key_group.create"
 
 
 class Note(forms.Form):
-    """A field that every request has."""
+    """The base form for creating a request, with the note that approvers see."""
 
     description = forms.CharField(
         label="Note to those who approve",
@@ -32,40 +32,41 @@ class Note(forms.Form):
 
 
 def ask(
-    desk: Desk, form: forms.Form, make: Callable[[dict[str, Any]], TssRequest], **context: Any
+    ctx: Desk, form: forms.Form, create: Callable[[dict[str, Any]], TssRequest], **context: Any
 ) -> HttpResponse:
-    """The page of a form that ends in a request: first what that would be, then, on another press, it is.
+    """Handle a form that creates a request: first show a preview, and submit it on a second button press.
 
-    make: from the form's cleaned data, in a transaction of the caller's.
+    `create` creates the request from the form's cleaned data. It runs inside a transaction, which is rolled
+    back for the preview.
     """
-    act = desk.request.POST.get("act")
-    if desk.posted is None or not form.is_valid() or act == "change":
-        return desk.ask(form, button="Show what it will need", **context)
+    action = ctx.request.POST.get("act")
+    if ctx.posted is None or not form.is_valid() or action == "change":
+        return ctx.ask(form, button="Show what it will need", **context)
     try:
         with transaction.atomic():
-            request = make(form.cleaned_data)
-            if act == "send":
+            request = create(form.cleaned_data)
+            if action == "send":
                 return done(reverse("admin:request", args=[request.id]))
-            shown = _looked_at(desk, request)
-            # Every check has been made, and nobody was asked.
+            preview = _looked_at(ctx, request)
+            # All checks have run by now. The rollback ensures that no approver is asked yet.
             transaction.set_rollback(True)
     except ServiceError as error:
         refuse(form, error)
-        return desk.ask(form, button="Show what it will need", **context)
-    return desk.show("preview", form=form, **shown, **context)
+        return ctx.ask(form, button="Show what it will need", **context)
+    return ctx.show("preview", form=form, **preview, **context)
 
 
-def _looked_at(desk: Desk, made: TssRequest) -> dict[str, Any]:
-    """All that the page shows, read before the rows are gone."""
-    request = selectors.find_request(desk.viewer, made.id)
-    assert request is not None  # noqa: S101 - it was made above, in the member's organisation
-    meaning = sentences.meaning(request)
+def _looked_at(ctx: Desk, created: TssRequest) -> dict[str, Any]:
+    """Return the preview's template context. It must be read before the request's rows are rolled back."""
+    request = selectors.find_request(ctx.viewer, created.id)
+    assert request is not None  # noqa: S101 - it was just created in the member's organisation
+    summary = sentences.meaning(request)
     return {
         "asked": request,
         "heading": words.title(request),
-        "meaning": meaning,
-        "members": request_page.members(request, meaning),
-        "meters": request_page.meters(desk.viewer, request),
+        "meaning": summary,
+        "members": request_page.members(request, summary),
+        "meters": request_page.meters(ctx.viewer, request),
         "expires_at": request.expires_at,
     }
 
@@ -91,23 +92,24 @@ _ACTS: dict[str, tuple[str, str, Callable[..., TssRequest]]] = {
 
 
 def _act(name: str) -> Callable[..., HttpResponse]:
+    """Build the view that confirms and then performs one of `_ACTS` on an existing request."""
     title, lead, service = _ACTS[name]
 
     @page
     def view(request: HttpRequest, request_id: str) -> HttpResponse:
         viewer = viewer_of(request)
         row = found_request(viewer, request_id)  # type: ignore[arg-type]
-        desk = at_desk(request, row.organisation_id, SCOPE)
-        form = forms.Form(desk.posted)
+        ctx = at_desk(request, row.organisation_id, SCOPE)
+        form = forms.Form(ctx.posted)
         if form.is_valid():
             try:
-                changed = service(actor=desk.actor, request=row)
+                changed = service(actor=ctx.actor, request=row)
                 return done(reverse("admin:request", args=[changed.id]))
             except ServiceError as error:
                 refuse(form, error)
-        said = sentences.sentence_of(row)
+        summary = sentences.sentence_of(row)
         back = reverse("admin:request", args=[row.id])
-        return desk.ask(form, title=title, lead=lead, about=words.named(said, row), button=title, back=back)
+        return ctx.ask(form, title=title, lead=lead, about=words.named(summary, row), button=title, back=back)
 
     return view
 

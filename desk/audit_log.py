@@ -1,4 +1,4 @@
-"""The audit log of an organisation: to read and search, to take away, and whether it is whole."""
+"""Pages for browsing, searching, exporting and verifying an organisation's audit log."""
 
 import json
 from collections.abc import Iterator
@@ -18,25 +18,25 @@ from desk.sheets import sheet
 
 _PAGE = 100
 _REQUEST = "tss_request:"
-# Above it the walk takes longer than a page may: the site's operator has a command.
+# Verifying more rows would take too long for a page. The operator can run `audit verify` instead.
 _MAX_CHECKED = 200_000
 
 
 @page
 def log(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    """A page of the newest rows; `before`: those older than a row."""
-    desk = at_desk(request, organisation_id, "api_key.read")
-    rows = _found(desk, request)
+    """Show a page of the newest rows, or of those before the sequence `before`. A POST verifies the log."""
+    ctx = at_desk(request, organisation_id, "api_key.read")
+    rows = _found(ctx, request)
     before = request.GET.get("before", "")
     if before.isdecimal() and len(before) < 19:
         rows = rows.filter(sequence__lt=int(before))
-    shown = list(rows.order_by("-sequence")[: _PAGE + 1])
-    form = forms.Form(desk.posted)
-    return desk.show(
-        "log",
+    page_rows = list(rows.order_by("-sequence")[: _PAGE + 1])
+    form = forms.Form(ctx.posted)
+    return ctx.show(
+        "audit_log",
         title="Audit log",
-        lines=[_line(row, _names(shown)) for row in shown[:_PAGE]],
-        next=shown[_PAGE - 1].sequence if len(shown) > _PAGE else None,
+        lines=[_line(row, _names(page_rows)) for row in page_rows[:_PAGE]],
+        next=page_rows[_PAGE - 1].sequence if len(page_rows) > _PAGE else None,
         text=request.GET.get("text", ""),
         head=selectors.head()[0],
         checkpoint=selectors.newest_checkpoint(),
@@ -47,18 +47,21 @@ def log(request: HttpRequest, organisation_id: str) -> HttpResponse:
 
 @page
 def export(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    """All rows of the organisation: for people as a sheet, with their hashes as JSON lines."""
-    desk = at_desk(request, organisation_id, "api_key.read")
-    rows, today = _found(desk, request).order_by("sequence"), f"{timezone.now():%Y-%m-%d}"
+    """Export the organisation's rows that match the search, as CSV or as JSON lines with their hashes."""
+    ctx = at_desk(request, organisation_id, "api_key.read")
+    rows, today = _found(ctx, request).order_by("sequence"), f"{timezone.now():%Y-%m-%d}"
     if request.GET.get("as") == "json":
-        answer = StreamingHttpResponse(map(_as_json, rows.iterator(_PAGE)), content_type="application/jsonl")
-        answer.headers["Content-Disposition"] = f'attachment; filename="audit-{today}.jsonl"'
-        return answer  # type: ignore[return-value]
-    head = ("number", "time", "who", "did", "to what", "details")
-    return sheet(f"audit-{today}", head, _cells(rows))
+        response = StreamingHttpResponse(
+            map(_as_json, rows.iterator(_PAGE)), content_type="application/jsonl"
+        )
+        response.headers["Content-Disposition"] = f'attachment; filename="audit-{today}.jsonl"'
+        return response  # type: ignore[return-value]
+    columns = ("number", "time", "who", "did", "to what", "details")
+    return sheet(f"audit-{today}", columns, _cells(rows))
 
 
 def _cells(rows: "QuerySet[AuditRow]") -> Iterator[tuple[Any, ...]]:
+    """Yield the CSV rows, looking up display names for one batch at a time."""
     batch: list[AuditRow] = []
     for row in rows.iterator(_PAGE):
         batch.append(row)
@@ -69,14 +72,15 @@ def _cells(rows: "QuerySet[AuditRow]") -> Iterator[tuple[Any, ...]]:
 
 
 def _said(batch: list[AuditRow]) -> Iterator[tuple[Any, ...]]:
-    known = _names(batch)
+    names_by_label = _names(batch)
     for row in batch:
-        line = _line(row, known)
+        line = _line(row, names_by_label)
         yield row.sequence, line["time"], line["who"], row.act, line["what"], row.detail
 
 
-def _found(desk: Desk, request: HttpRequest) -> "QuerySet[AuditRow]":
-    rows = AuditRow.objects.filter(organisation_id=str(desk.organisation.pk))
+def _found(ctx: Desk, request: HttpRequest) -> "QuerySet[AuditRow]":
+    """Return the organisation's audit rows that match the `text` query parameter."""
+    rows = AuditRow.objects.filter(organisation_id=str(ctx.organisation.pk))
     text = request.GET.get("text", "").strip()[:100].replace("\0", "")
     return rows.filter(act__icontains=text) | rows.filter(subject__icontains=text) if text else rows
 
@@ -85,14 +89,14 @@ def _names(rows: list[AuditRow]) -> dict[str, str]:
     return names.of(label for row in rows for label in (row.actor, row.subject))
 
 
-def _line(row: AuditRow, known: dict[str, str]) -> dict[str, Any]:
+def _line(row: AuditRow, names_by_label: dict[str, str]) -> dict[str, Any]:
     return {
         "row": row,
         "act": row.act.replace("tss_request", "request").replace(".", ": ").replace("_", " "),
         "request": row.subject.removeprefix(_REQUEST) if row.subject.startswith(_REQUEST) else "",
         "time": datetime.fromtimestamp(row.time / 1000, tz=UTC),
-        "who": known.get(row.actor, row.actor),
-        "what": known.get(row.subject, row.subject),
+        "who": names_by_label.get(row.actor, row.actor),
+        "what": names_by_label.get(row.subject, row.subject),
         "detail": json.loads(row.detail),
     }
 
@@ -106,11 +110,11 @@ def _as_json(row: AuditRow) -> str:
 
 
 def _verify() -> str:
-    """In words: whether the whole log, of all organisations, fits its chain and all that was signed of it."""
+    """Verify the whole log of all organisations and its checkpoints, and return the result as text."""
     if selectors.head()[0] > _MAX_CHECKED:
         return "The log is too long to check while you wait: whoever runs the site has a command for it."
     try:
         sequence, digest = selectors.checked(keys={bytes(services.signing_key().verify_key)})
-    except BrokenChain as broken:
-        return f"THE LOG IS BROKEN at {broken}."
+    except BrokenChain as error:
+        return f"THE LOG IS BROKEN at {error}."
     return f"All {sequence} rows are as they were written. The last one's hash is {digest}."

@@ -1,4 +1,4 @@
-"""Payments in bitcoins, as a wallet that watches the vault has built and saved them."""
+"""The form for Bitcoin payments, which takes a PSBT that a watch-only wallet has built."""
 
 from base64 import b64encode
 from typing import Any
@@ -20,12 +20,15 @@ from wire.effects.effect import Unreadable
 
 
 class Built(Signed):
-    """data: the same as text, which is all that the second press of the button sends."""
+    """The form for uploading or pasting a PSBT.
+
+    An uploaded file is copied into `data` as text, because the submission after the preview sends no file.
+    """
 
     file = forms.FileField(
         label="File", help_text="A PSBT, as the wallet saves it (.psbt, or a text).", required=False
     )
-    # Forms take their fields out of the class.
+    # Django removes fields from the class, so this one does not clash with `Form.data`.
     data = forms.CharField(  # type: ignore[assignment]
         label="Or its text",
         required=False,
@@ -33,10 +36,10 @@ class Built(Signed):
     )
     field_order = ("file", "data", "description")
 
-    def __init__(self, posted: Any, files: Any, data: str) -> None:
-        if posted is not None and "file" in files:
-            posted = {**posted.dict(), "data": b64encode(files["file"].read()).decode()}
-        super().__init__(posted, initial={"data": data})
+    def __init__(self, post_data: Any, files: Any, data: str) -> None:
+        if post_data is not None and "file" in files:
+            post_data = {**post_data.dict(), "data": b64encode(files["file"].read()).decode()}
+        super().__init__(post_data, initial={"data": data})
 
     def clean_data(self) -> bytes:
         if not self.cleaned_data["data"]:
@@ -49,19 +52,24 @@ class Built(Signed):
 
 @page
 def bitcoins(request: HttpRequest, vault_id: str) -> HttpResponse:
-    """of: in the query, a request whose PSBT still lacks signatures of the vault."""
-    desk, vault = vault_desk(request, vault_id)
-    of = request.GET.get("of", "")
-    form = Built(desk.posted, request.FILES, unfinished(found_request(desk.viewer, of)) if of else "")
+    """Create a Sign request from a PSBT.
+
+    The `of` query parameter names an earlier request whose PSBT needs more of the vault's signatures.
+    """
+    ctx, vault = vault_desk(request, vault_id)
+    earlier_id = request.GET.get("of", "")
+    form = Built(
+        ctx.posted, request.FILES, unfinished(found_request(ctx.viewer, earlier_id)) if earlier_id else ""
+    )
     form.choose_group(vault)
 
-    def make(values: dict[str, Any]) -> TssRequest:
-        return sign(desk, vault, Batch("", "", (), (Payload(PSBT, values["data"]),)), values)
+    def create(values: dict[str, Any]) -> TssRequest:
+        return sign(ctx, vault, Batch("", "", (), (Payload(PSBT, values["data"]),)), values)
 
     return ask(
-        desk,
+        ctx,
         form,
-        make,
+        create,
         title=f"Pay bitcoins from {vault.name}",
         lead="Build the payment in a wallet that watches this vault: the vault's page has what Sparrow and "
         "Bitcoin Core need for that. Once holders have approved it, the request's page has it signed.",

@@ -1,4 +1,4 @@
-"""A vault's address book, and how many approve how much: lines of text, as people keep such lists."""
+"""The form for a vault's address book and spending tiers, which are edited as lines of text."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -18,7 +18,7 @@ _LINES = forms.Textarea(attrs={"rows": 6, "spellcheck": "false"})
 
 
 class Lines(forms.CharField):
-    """A record a line, its parts between commas. An error names the line."""
+    """A text area with one record per line and `parts` comma-separated values each. Errors name the line."""
 
     def __init__(self, parts: int, **options: Any) -> None:
         super().__init__(required=False, widget=_LINES, max_length=20_000, **options)
@@ -39,6 +39,8 @@ class Lines(forms.CharField):
 
 
 class Book(Note):
+    """The form for the recipients (`payees`), the tokens and the approvals required above given amounts."""
+
     payees = Lines(
         3,
         label="Who is paid",
@@ -62,24 +64,24 @@ class Book(Note):
             data,
             initial={
                 "payees": _text(
-                    (each["name"], chains.spoken(each["chain"]), each["address"])
-                    for each in book.get("payees", ())
+                    (entry["name"], chains.spoken(entry["chain"]), entry["address"])
+                    for entry in book.get("payees", ())
                 ),
                 "tokens": _text(
-                    (each["symbol"], chains.spoken(each["chain"]), each["contract"], each["decimals"])
-                    for each in book.get("tokens", ())
+                    (entry["symbol"], chains.spoken(entry["chain"]), entry["contract"], entry["decimals"])
+                    for entry in book.get("tokens", ())
                 ),
                 "spending": _text(
-                    (amount, symbol, each["approvals"])
-                    for each in limits
-                    for symbol, amount in each["above"].items()
+                    (amount, symbol, entry["approvals"])
+                    for entry in limits
+                    for symbol, amount in entry["above"].items()
                 ),
             },
         )
 
     @staticmethod
     def changes(values: dict[str, Any]) -> dict[str, Any]:
-        """As the API takes them."""
+        """Convert the cleaned data to policy changes in the API's format."""
         limits: dict[str, dict[str, str]] = {}
         for amount, symbol, approvals in values["spending"]:
             limits.setdefault(approvals, {})[symbol] = amount
@@ -110,12 +112,12 @@ def _text(rows: Iterable[Iterable[Any]]) -> str:
 
 
 def _number(text: str) -> int | str:
-    # What is none, the policy refuses by its name.
+    # Text that is not a number is passed on, so that the policy's validation rejects it by field name.
     return int(text) if text.isdecimal() and len(text) < 5 else text
 
 
 @page
 def book(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id)
-    form = Book(desk.posted, policies.current(vault))
-    return change(desk, vault, form, form.changes, title=f"Address book of {vault.name}")
+    ctx, vault = vault_desk(request, vault_id)
+    form = Book(ctx.posted, policies.current(vault))
+    return change(ctx, vault, form, form.changes, title=f"Address book of {vault.name}")

@@ -1,6 +1,7 @@
-"""What all jobs have in common: who may do them, one form on a page, and refusals beside the fields.
+"""Shared helpers of the form views: permission checks, rendering, and service errors shown as field errors.
 
-A GET shows, a POST acts; both go through the session, CSRF tokens and the site's policy for contents.
+A GET shows a form and a POST performs the action. All views use the session, CSRF protection and the Content
+Security Policy.
 """
 
 from collections.abc import Callable, Mapping
@@ -33,7 +34,7 @@ M = TypeVar("M", bound=Model)
 
 @dataclass(frozen=True)
 class Desk:
-    """A member at work in one organisation."""
+    """The context of a form view: the HTTP request, and the user's membership in one organisation."""
 
     request: HttpRequest
     viewer: Viewer
@@ -48,22 +49,27 @@ class Desk:
         return Actor.of_member(self.member)
 
     def may(self, scope: str) -> bool:
-        """Whether the member could do it by an API key too."""
+        """Return whether the member's role allows the API scope."""
         return role_allows(self.member.role, scope)
 
     @property
     def posted(self) -> Mapping[str, Any] | None:
-        """What a form is to be filled with."""
+        """Return the data to bind a form to: the POST data, or None for a GET."""
         return self.request.POST if self.request.method == "POST" else None
 
     def show(self, template: str, *, status: int = 200, **context: Any) -> HttpResponse:
-        frame = admin.site.each_context(self.request)
+        """Render one of the forms' templates with the admin site's context."""
+        site_context = admin.site.each_context(self.request)
         return TemplateResponse(
-            self.request, f"desk/{template}.html", {**frame, "desk": self, **context}, status=status
+            self.request, f"desk/{template}.html", {**site_context, "desk": self, **context}, status=status
         )
 
     def ask(self, form: forms.Form, **context: Any) -> HttpResponse:
-        """The page with one form. title, lead: what it is for; button: what its button says."""
+        """Render the generic page for one form.
+
+        In `context`, `title` and `lead` introduce the form and `button` labels its submit button.
+        `needs_recent` marks a form that requires a recent login.
+        """
         recent = not context.get("needs_recent") or sessions.is_recent(self.request)
         login = f"{LOGIN}?{urlencode({'next': self.request.path})}"
         status = 400 if form.errors else 200
@@ -71,8 +77,11 @@ class Desk:
 
 
 def at_desk(request: HttpRequest, organisation_id: Any, scope: str = "") -> Desk:
-    """The member that the user is of this organisation. scope: of the API's call that does the same; "" for
-    administrators alone. Raises Http404 where the user sees nothing of it, PermissionDenied."""
+    """Check that the user is a member of the organisation with the given permission, and return the context.
+
+    `scope` is the scope of the equivalent API endpoint, or "" to allow only administrators. Raises Http404 if
+    the user cannot see the organisation, or PermissionDenied if their role is insufficient.
+    """
     viewer = viewer_of(request)
     members = Member.objects.select_related("organisation", "user")
     member = members.filter(organisation=organisation_id, user=request.user.pk).first()
@@ -84,7 +93,7 @@ def at_desk(request: HttpRequest, organisation_id: Any, scope: str = "") -> Desk
 
 
 def found(rows: "QuerySet[M]", text: str) -> M:
-    """The row with this UUID. Raises Http404."""
+    """Return the row whose primary key is the UUID in `text`. Raises Http404."""
     key = parse_id(text)
     row = rows.filter(pk=key).first() if key else None
     if row is None:
@@ -93,7 +102,9 @@ def found(rows: "QuerySet[M]", text: str) -> M:
 
 
 def page(view: View) -> View:
-    """A view of this app: for who has logged in, GET and POST, kept by no cache."""
+    """Decorate a form view: require a login, allow only GET and POST, disable caching, and map not-found to
+    404.
+    """
 
     @wraps(view)
     @require_http_methods(["GET", "POST"])
@@ -109,20 +120,23 @@ def page(view: View) -> View:
 
 
 def done(url: str) -> HttpResponse:
-    """Where a job that was done leads: loading that again does nothing twice."""
+    """Redirect after a successful POST, so that reloading the page does not repeat the action."""
     return HttpResponseRedirect(url)
 
 
 def refuse(form: forms.Form, error: ServiceError) -> None:
-    """Show why a service refused, beside the field at fault where the form has it."""
+    """Add a service's error to the form, on the field that caused it if the form has that field."""
     names = (error.field, error.field.split("[")[0], error.field.rpartition(".")[2])
     field = next((name for name in names if name in form.fields), None)
-    words = plain(error.message)
-    form.add_error(field, f"{words[:1].upper()}{words[1:]}.")
+    message = plain(error.message)
+    form.add_error(field, f"{message[:1].upper()}{message[1:]}.")
 
 
 def check_recent(request: HttpRequest, form: forms.Form) -> bool:
-    """Whether the person has logged in lately, for acts that open a way in; says so in the form if not."""
+    """Return whether the user logged in recently, and add an error to the form if not.
+
+    Actions that grant access, such as creating a key, require a recent login.
+    """
     if sessions.is_recent(request):
         return True
     form.add_error(None, "This needs a login of the last ten minutes: log in once more.")

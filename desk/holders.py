@@ -1,4 +1,4 @@
-"""Fields with which people choose holders, and how many of them are needed."""
+"""Form fields for choosing a group's holders and its threshold."""
 
 from collections.abc import Collection, Iterable
 from typing import Any
@@ -14,28 +14,28 @@ from wire.manifest import MAX_PARTICIPANTS
 
 
 def nodes_of(organisation: Organisation) -> list[Node]:
-    """Those that may be holders: the organisation's own, then the service's."""
-    own = Node.objects.filter(
+    """Return the nodes that can be holders: the organisation's own nodes, then the service signers."""
+    nodes = Node.objects.filter(
         Q(organisation=organisation) | Q(pk__in=service_nodes(organisation=organisation))
     )
-    return sorted(own.select_related("owner"), key=lambda node: (node.organisation_id is None, node.name))
+    return sorted(nodes.select_related("owner"), key=lambda node: (node.organisation_id is None, node.name))
 
 
 def choices(nodes: Iterable[Node]) -> list[tuple[str, str]]:
-    """How a list names them."""
+    """Return the (id, label) choices for a node selection field."""
     return [(node.pk, _label(node)) for node in nodes]
 
 
 def _label(node: Node) -> str:
-    said = [] if node.organisation_id else ["run by the service"]
+    notes = [] if node.organisation_id else ["run by the service"]
     if node.owner and node.owner.name.casefold() != node.name.casefold():
-        said.append(f"of {node.owner.name}")
-    said += [] if online(node) else ["away now"]
-    return f"{node.name} ({', '.join(said)})" if said else node.name
+        notes.append(f"of {node.owner.name}")
+    notes += [] if online(node) else ["away now"]
+    return f"{node.name} ({', '.join(notes)})" if notes else node.name
 
 
 class Holders(forms.Form):
-    """Who holds a group's shares, and how many of them are needed."""
+    """The base form for choosing a group's holders and threshold. `checked` lists preselected node ids."""
 
     key_share_holders = forms.MultipleChoiceField(
         label="Holders",
@@ -61,18 +61,18 @@ class Holders(forms.Form):
 
     def clean(self) -> dict[str, Any]:
         values: dict[str, Any] = super().clean() or {}
-        chosen, needed = values.get("key_share_holders", ()), values.get("threshold", 0)
-        if chosen and needed > len(chosen):
+        chosen, threshold = values.get("key_share_holders", ()), values.get("threshold", 0)
+        if chosen and threshold > len(chosen):
             self.add_error("threshold", f"There are only {len(chosen)} holders.")
         return values
 
     @staticmethod
     def chosen(values: dict[str, Any]) -> list[HolderChoice]:
-        """As the services take them."""
+        """Return the selected holders in the form that the services expect."""
         return [HolderChoice(tss_node_id=node_id) for node_id in values["key_share_holders"]]
 
 
 def group_label(group: Group) -> str:
-    """How a list names a group; reads `holders`."""
+    """Return a label such as "2 of Alice, Bob, Carol" for a group. Prefetch `holders`."""
     names = ", ".join(holder.name for holder in group.holders.all())
     return f"{group.threshold} of {names}"

@@ -1,4 +1,4 @@
-"""Where an organisation is looked after: its people, keys of programs, webhooks, and its books."""
+"""The organisation page, with links to members, API keys, webhooks, the payments export and the audit log."""
 
 from typing import NamedTuple
 
@@ -13,10 +13,13 @@ from vaults.scopes import role_allows
 
 
 class Link(NamedTuple):
-    """scope: of the API's call that does the same; "" for administrators alone."""
+    """A link to a management page.
+
+    `scope` is the scope of the equivalent API endpoint, or "" if only administrators may open the page.
+    """
 
     name: str
-    words: str
+    description: str
     page: str
     scope: str = ""
 
@@ -32,18 +35,23 @@ _LINKS = (
 
 @page
 def home(request: HttpRequest) -> HttpResponse:
-    """Of each organisation what the member may open there."""
+    """Show, for each of the user's organisations, links to the pages that their role allows."""
     members = Member.objects.filter(user=request.user.pk).select_related("organisation")
-    shown = [(each.organisation, _links(each)) for each in members.order_by("organisation__name")]
-    context = {**admin.site.each_context(request), "title": "Organisation", "organisations": shown}
-    return TemplateResponse(request, "desk/home.html", context)
+    organisations = [
+        (member.organisation, _links(member)) for member in members.order_by("organisation__name")
+    ]
+    context = {**admin.site.each_context(request), "title": "Organisation", "organisations": organisations}
+    return TemplateResponse(request, "desk/organisation.html", context)
 
 
 def _links(member: Member) -> list[dict[str, str]]:
-    may = [
-        each
-        for each in _LINKS
-        if (role_allows(member.role, each.scope) if each.scope else member.role == Role.ADMIN)
+    allowed = [
+        link
+        for link in _LINKS
+        if (role_allows(member.role, link.scope) if link.scope else member.role == Role.ADMIN)
     ]
-    url = [reverse(f"desk:{each.page}", args=[member.organisation_id]) for each in may]
-    return [{"name": each.name, "words": each.words, "url": to} for each, to in zip(may, url, strict=True)]
+    urls = [reverse(f"desk:{link.page}", args=[member.organisation_id]) for link in allowed]
+    return [
+        {"name": link.name, "words": link.description, "url": link_url}
+        for link, link_url in zip(allowed, urls, strict=True)
+    ]

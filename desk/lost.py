@@ -1,4 +1,4 @@
-"""A holder whose node is lost: step by step, in every group that gave it shares (R28)."""
+"""Pages that guide the replacement of a lost node in every group in which it holds a share (R28)."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -23,12 +23,15 @@ from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, N
 
 @dataclass(frozen=True)
 class Place:
-    """A group that the lost node holds a share in. new: who shall get its place, once that is said; act: what
-    is to be done next, None while `words` say why nothing is."""
+    """The status of a lost node's replacement in one group.
+
+    `new` is the replacement node, once it has been chosen. `act` is the next step, or None if there is none,
+    in which case `description` says why.
+    """
 
     holder: Holder
     new: Node | None
-    words: str
+    description: str
     act: Act | None
 
 
@@ -43,54 +46,62 @@ class NewNode(forms.Form):
 
 @page
 def replace(request: HttpRequest, tss_node_id: str) -> HttpResponse:
-    """First who takes its place, then a request for each group."""
+    """Let the user choose a replacement for a node, and then link to the request that each group needs."""
     node = Node.objects.filter(pk=tss_node_id).exclude(organisation=None).first()
     if node is None:
         raise Http404("node")
-    desk = at_desk(request, node.organisation_id, "mpc_key_group.update")
-    places = _places(desk, node)
-    free = [each for each in nodes_of(desk.organisation) if each.pk != node.pk]
-    form = NewNode(desk.posted, free)
+    ctx = at_desk(request, node.organisation_id, "mpc_key_group.update")
+    statuses = _places(ctx, node)
+    candidates = [candidate for candidate in nodes_of(ctx.organisation) if candidate.pk != node.pk]
+    form = NewNode(ctx.posted, candidates)
     if form.is_valid():
         new_id = form.cleaned_data["new_tss_node_id"]
         try:
             with transaction.atomic():
-                for place in places:
-                    if place.new is None:
-                        groups.replace_holder(actor=desk.actor, holder=place.holder, new_tss_node_id=new_id)
+                for status in statuses:
+                    if status.new is None:
+                        groups.replace_holder(actor=ctx.actor, holder=status.holder, new_tss_node_id=new_id)
             return done(request.path)
         except ServiceError as error:
             refuse(form, error)
-    unnamed = any(place.new is None for place in places)
-    return desk.show(
-        "lost", title=f"Replace {node.name}", node=node, places=places, form=form if unnamed else None
+    needs_replacement = any(status.new is None for status in statuses)
+    return ctx.show(
+        "replace_node",
+        title=f"Replace {node.name}",
+        node=node,
+        places=statuses,
+        form=form if needs_replacement else None,
     )
 
 
-def _places(desk: Desk, node: Node) -> list[Place]:
-    rows = Holder.objects.filter(node=node, group__vault__organisation=desk.organisation)
+def _places(ctx: Desk, node: Node) -> list[Place]:
+    rows = Holder.objects.filter(node=node, group__vault__organisation=ctx.organisation)
     rows = rows.filter(group__status=GroupStatus.VALID, group__retired_at=None)
     rows = rows.select_related("group__vault", "replacement").order_by("group__vault__name", "pk")
     return [_place(holder) for holder in rows]
 
 
 def _place(holder: Holder) -> Place:
+    """Return the replacement status of one holder, with the next step: a Reshare, a Recovery or none."""
     group, new = holder.group, holder.replacement
     if new is None:
         return Place(holder, None, "It still counts as a holder here.", None)
-    under_way = TssRequest.objects.filter(target_group=group, state__in=OPEN_STATES)
-    if request := under_way.exclude(type=RequestType.SIGN).first():
+    open_requests = TssRequest.objects.filter(target_group=group, state__in=OPEN_STATES)
+    if request := open_requests.exclude(type=RequestType.SIGN).first():
         return Place(
             holder,
             new,
             "The change is asked for.",
             Act("See how it stands", reverse("admin:request", args=[request.id])),
         )
-    left = Holder.objects.filter(group=group, status=HolderStatus.VALID).count()
-    if left >= group.threshold:
+    remaining = Holder.objects.filter(group=group, status=HolderStatus.VALID).count()
+    if remaining >= group.threshold:
         url = reverse("desk:reshare", args=[group.vault_id, group.id])
         return Place(
-            holder, new, f"{left} holders are left, enough to give the share.", Act("Ask for the change", url)
+            holder,
+            new,
+            f"{remaining} holders are left, enough to give the share.",
+            Act("Ask for the change", url),
         )
     if group.type == GroupType.MAIN and groups_with_shares(group.vault, GroupType.RECOVERY):
         url = reverse("desk:recover", args=[group.vault_id])
@@ -100,11 +111,11 @@ def _place(holder: Holder) -> Place:
             "Too few holders are left: the Recovery group can help.",
             Act("Ask for a Recovery", url),
         )
-    return Place(holder, new, f"Only {left} holders are left, and {group.threshold} are needed.", None)
+    return Place(holder, new, f"Only {remaining} holders are left, and {group.threshold} are needed.", None)
 
 
 class Recovery(Note):
-    """From which Recovery group."""
+    """The form for choosing the Recovery group that restores the Main group."""
 
     source_group_id = forms.ChoiceField()
     field_order: tuple[str, ...] = ("source_group_id", "description")
@@ -117,19 +128,20 @@ class Recovery(Note):
 
 @page
 def recover(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id, SCOPE)
+    """Create a Recovery request for the vault's Main group."""
+    ctx, vault = vault_desk(request, vault_id, SCOPE)
     main = next(iter(groups_with_shares(vault, GroupType.MAIN)), None)
 
-    def make(values: dict[str, Any]) -> TssRequest:
+    def create(values: dict[str, Any]) -> TssRequest:
         target = str(main.id) if main else ""
         return create_request(
-            Wish(actor=desk.actor, vault=vault, type=RequestType.RECOVERY, target_group_id=target, **values)
+            Wish(actor=ctx.actor, vault=vault, type=RequestType.RECOVERY, target_group_id=target, **values)
         )
 
     return ask(
-        desk,
-        Recovery(desk.posted, groups_with_shares(vault, GroupType.RECOVERY)),
-        make,
+        ctx,
+        Recovery(ctx.posted, groups_with_shares(vault, GroupType.RECOVERY)),
+        create,
         title=f"Recover the Main group of {vault.name}",
         lead="The Recovery group gives new shares to the Main group, with lost holders replaced. Nodes may "
         "let a day pass first, so that others can object.",

@@ -1,4 +1,4 @@
-"""Nodes: the code with which one joins, and to whom it belongs."""
+"""Forms for adding a node with an enrolment code, and for assigning a node's owner."""
 
 from typing import Any
 
@@ -13,17 +13,19 @@ from vaults.models import Member, Node
 
 
 class Owned(forms.Form):
-    """owner: a member, "" for nobody."""
+    """The form for choosing a node's owner. `owner` is a member's id, or "" for no owner."""
 
     owner = forms.ChoiceField(
         label="Whose it is", help_text="They decide for it, and requests come to their inbox.", required=False
     )
 
-    def __init__(self, data: Any, desk: Desk, **options: Any) -> None:
+    def __init__(self, data: Any, ctx: Desk, **options: Any) -> None:
         super().__init__(data, **options)
-        self.members = {str(each.pk): each for each in Member.objects.filter(organisation=desk.organisation)}
+        self.members = {
+            str(member.pk): member for member in Member.objects.filter(organisation=ctx.organisation)
+        }
         field: Any = self.fields["owner"]
-        field.choices = [("", "nobody"), *((key, each.name) for key, each in self.members.items())]
+        field.choices = [("", "nobody"), *((key, member.name) for key, member in self.members.items())]
 
 
 class NewNode(Owned):
@@ -33,21 +35,24 @@ class NewNode(Owned):
 
 @page
 def new_node(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    desk = at_desk(request, organisation_id)
-    form = NewNode(desk.posted, desk)
+    """Create an enrolment code, and show the command with which the new node joins."""
+    ctx = at_desk(request, organisation_id)
+    form = NewNode(ctx.posted, ctx)
     if form.is_valid() and check_recent(request, form):
         try:
             code = services.create_enrolment_code(
-                actor=desk.actor,
-                organisation=desk.organisation,
+                actor=ctx.actor,
+                organisation=ctx.organisation,
                 name=form.cleaned_data["name"],
                 owner=form.members.get(form.cleaned_data["owner"]),
             )
-            site = request.build_absolute_uri("/").rstrip("/")
-            return desk.show("join", title=f"{form.cleaned_data['name']} joins", code=code, site=site)
+            base_url = request.build_absolute_uri("/").rstrip("/")
+            return ctx.show(
+                "enrolment_code", title=f"{form.cleaned_data['name']} joins", code=code, site=base_url
+            )
         except ServiceError as error:
             refuse(form, error)
-    return desk.ask(
+    return ctx.ask(
         form,
         title="Add a node",
         lead="A node is a program on its holder's own machine, which keeps a share and decides for itself.",
@@ -62,15 +67,15 @@ def owner(request: HttpRequest, tss_node_id: str) -> HttpResponse:
     node = Node.objects.filter(pk=tss_node_id).exclude(organisation=None).first()
     if node is None:
         raise Http404("node")
-    desk = at_desk(request, node.organisation_id)
-    form = Owned(desk.posted, desk, initial={"owner": str(node.owner_id or "")})
+    ctx = at_desk(request, node.organisation_id)
+    form = Owned(ctx.posted, ctx, initial={"owner": str(node.owner_id or "")})
     if form.is_valid() and check_recent(request, form):
         try:
             member = form.members.get(form.cleaned_data["owner"])
-            services.assign_node_owner(actor=desk.actor, node=node, owner=member)
+            services.assign_node_owner(actor=ctx.actor, node=node, owner=member)
             return done(reverse("admin:nodes"))
         except ServiceError as error:
             refuse(form, error)
-    return desk.ask(
+    return ctx.ask(
         form, title=f"Whose is {node.name}?", button="Save", back=reverse("admin:nodes"), needs_recent=True
     )

@@ -1,4 +1,4 @@
-"""The people of an organisation: who is in, with which role, and how they come in."""
+"""Pages for listing, inviting and editing the members of an organisation."""
 
 import secrets
 from typing import Any
@@ -28,10 +28,10 @@ _ROLE = forms.ChoiceField(
 
 @page
 def people(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    desk = at_desk(request, organisation_id)
-    members = Member.objects.filter(organisation=desk.organisation).select_related("user")
+    ctx = at_desk(request, organisation_id)
+    members = Member.objects.filter(organisation=ctx.organisation).select_related("user")
     members = members.prefetch_related("nodes", "user__passkeys").order_by("name")
-    return desk.show("people", title="People", members=members, roles=dict(Role.choices))
+    return ctx.show("members", title="People", members=members, roles=dict(Role.choices))
 
 
 class Invitation(forms.Form):
@@ -47,28 +47,29 @@ class Invitation(forms.Form):
 
 @page
 def invite(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    desk = at_desk(request, organisation_id)
-    form = Invitation(desk.posted)
+    """Create a user and a membership, and show the single-use link with which the user sets a password."""
+    ctx = at_desk(request, organisation_id)
+    form = Invitation(ctx.posted)
     if form.is_valid() and check_recent(request, form):
         values = form.cleaned_data
         try:
             with transaction.atomic():
                 user = services.create_user(
-                    actor=desk.actor, username=values["username"], password=secrets.token_urlsafe(18)
+                    actor=ctx.actor, username=values["username"], password=secrets.token_urlsafe(18)
                 )
                 member = services.add_member(
-                    actor=desk.actor,
-                    organisation=desk.organisation,
+                    actor=ctx.actor,
+                    organisation=ctx.organisation,
                     user=user,
                     role=values["role"],
                     name=values["name"],
                 )
                 if values["email"]:
-                    services.set_email(actor=desk.actor, user=user, email=values["email"])
-                return _way_in(desk, member, recovery.make_code(actor=desk.actor, user=user))
+                    services.set_email(actor=ctx.actor, user=user, email=values["email"])
+                return _way_in(ctx, member, recovery.make_code(actor=ctx.actor, user=user))
         except ServiceError as error:
             refuse(form, error)
-    return desk.ask(
+    return ctx.ask(
         form,
         title="Invite a person",
         lead="They get a one-time link, by which they set a password and add a passkey.",
@@ -90,20 +91,20 @@ class Changed(forms.Form):
 
 @page
 def person(request: HttpRequest, member_id: str) -> HttpResponse:
-    """Role, address, whether they may log in; and a new way in for who lost theirs."""
-    desk, member = _member(request, member_id)
+    """Edit a member's role, e-mail address and login permission, or create a recovery link for the member."""
+    ctx, member = _member(request, member_id)
     user = member.user
-    known = {"role": member.role, "email": user.email, "enabled": user.is_active}
-    form = Changed(desk.posted, initial=known)
+    initial = {"role": member.role, "email": user.email, "enabled": user.is_active}
+    form = Changed(ctx.posted, initial=initial)
     if form.is_valid() and check_recent(request, form):
         try:
             if request.POST.get("act") == "code":
-                return _way_in(desk, member, recovery.make_code(actor=desk.actor, user=_own_user(desk, user)))
-            _change(desk, member, form.cleaned_data)
+                return _way_in(ctx, member, recovery.make_code(actor=ctx.actor, user=_own_user(ctx, user)))
+            _change(ctx, member, form.cleaned_data)
             return done(reverse("desk:people", args=[member.organisation_id]))
         except ServiceError as error:
             refuse(form, error)
-    return desk.ask(
+    return ctx.ask(
         form,
         title=member.name,
         lead=f"Logs in as {user.username}.",
@@ -114,45 +115,46 @@ def person(request: HttpRequest, member_id: str) -> HttpResponse:
     )
 
 
-def _change(desk: Desk, member: Member, values: dict[str, Any]) -> None:
+def _change(ctx: Desk, member: Member, values: dict[str, Any]) -> None:
     user = member.user
     with transaction.atomic():
         if values["role"] != member.role:
             _keep_an_administrator(member)
-            services.change_role(actor=desk.actor, member=member, role=values["role"])
+            services.change_role(actor=ctx.actor, member=member, role=values["role"])
         if values["email"] != user.email:
-            services.set_email(actor=desk.actor, user=_own_user(desk, user), email=values["email"])
+            services.set_email(actor=ctx.actor, user=_own_user(ctx, user), email=values["email"])
         if values["enabled"] != user.is_active:
             _keep_an_administrator(member)
-            services.set_enabled(actor=desk.actor, user=_own_user(desk, user), enabled=values["enabled"])
+            services.set_enabled(actor=ctx.actor, user=_own_user(ctx, user), enabled=values["enabled"])
 
 
 def _keep_an_administrator(member: Member) -> None:
-    """Raises ServiceError where nobody would be left to let people in."""
+    """Raise ServiceError if the member is the organisation's last active administrator."""
     others = Member.objects.filter(organisation=member.organisation, role=Role.ADMIN, user__is_active=True)
     if member.role == Role.ADMIN and not others.exclude(pk=member.pk).exists():
         raise ServiceError(ErrorCode.WRONG_STATE, "this is the last administrator: appoint another one first")
 
 
-def _own_user(desk: Desk, user: User) -> User:
-    """The user, if it is this organisation's alone: whoever can set an account's address or way in has it.
+def _own_user(ctx: Desk, user: User) -> User:
+    """Return the user if the account has no rights outside this organisation. Raises ServiceError 2025.
 
-    Raises ServiceError 2025.
+    Whoever can change an account's e-mail address or create its recovery code can take over the account.
     """
-    elsewhere = user.memberships.exclude(organisation=desk.organisation).exists()
-    if elsewhere or (user.is_superuser and not desk.viewer.everything):
+    elsewhere = user.memberships.exclude(organisation=ctx.organisation).exists()
+    if elsewhere or (user.is_superuser and not ctx.viewer.everything):
         raise ServiceError(
             ErrorCode.FORBIDDEN, "the account has rights elsewhere too: whoever runs the site can change it"
         )
     return user
 
 
-def _way_in(desk: Desk, member: Member, code: str) -> HttpResponse:
-    """The code stands on this one page, and nowhere else."""
-    link = recovery.link(desk.request.build_absolute_uri("/").rstrip("/"), code)
-    return desk.show("code", title=f"The way in for {member.name}", member=member, link=link)
+def _way_in(ctx: Desk, member: Member, code: str) -> HttpResponse:
+    """Show the recovery link. This response is the only place where the code appears."""
+    link = recovery.link(ctx.request.build_absolute_uri("/").rstrip("/"), code)
+    return ctx.show("recovery_link", title=f"The way in for {member.name}", member=member, link=link)
 
 
 def _member(request: HttpRequest, member_id: str) -> tuple[Desk, Member]:
+    """Return the context and the member, after checking that the user administers their organisation."""
     member = found(Member.objects.select_related("user"), member_id)
     return at_desk(request, member.organisation_id), member

@@ -1,4 +1,4 @@
-"""A vault's policy: what it says, and a request to change it, with the difference before it is sent."""
+"""The form for editing a vault's policy, with a preview of the changes before the request is submitted."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -27,7 +27,7 @@ _MAY = "may_"
 
 
 class Policy(Note):
-    """Times in hours; who may ask for what: a field for each type of request."""
+    """The policy form. Durations are in hours, and each request type has a field for who may create it."""
 
     required_approvals = forms.IntegerField(
         label="Approvals of every request",
@@ -47,12 +47,12 @@ class Policy(Note):
     shared_nodes = forms.BooleanField(label="A node may hold shares in several groups", required=False)
 
     def __init__(self, data: Any, policy: VaultPolicy) -> None:
-        known = policy.to_json()
+        current = policy.to_json()
         super().__init__(
             data,
             initial={
                 **{
-                    name: known.get(name)
+                    name: current.get(name)
                     for name in ("required_approvals", "export_approvals", "shared_nodes")
                 },
                 "request_lifetime": policy.request_lifetime // _HOUR_MS,
@@ -63,16 +63,16 @@ class Policy(Note):
         for type in TYPES:
             self.fields[f"{_MAY}{type}"] = forms.MultipleChoiceField(
                 label=f"Who may ask: {name_of(type).lower()}",
-                choices=[(each, _CREATORS[each]) for each in CREATORS],
+                choices=[(creator, _CREATORS[creator]) for creator in CREATORS],
                 initial=list(policy.creators.get(type, ())),
                 widget=forms.CheckboxSelectMultiple,
                 required=False,
             )
 
     def changes(self, values: Mapping[str, Any]) -> dict[str, Any]:
-        """What is otherwise than in the policy, as the API takes it."""
+        """Return the values that differ from the current policy, in the API's format."""
         creators = {type: values[f"{_MAY}{type}"] for type in TYPES if values[f"{_MAY}{type}"]}
-        wanted = {
+        submitted = {
             "creators": creators,
             "required_approvals": values["required_approvals"],
             "export_approvals": values["export_approvals"] if EXPORT in creators else None,
@@ -80,37 +80,43 @@ class Policy(Note):
             "erase_grace": values["erase_grace"] * _HOUR_MS,
             "shared_nodes": values["shared_nodes"],
         }
-        # Whole hours are not all that a policy can have: what the form shows is kept to the millisecond.
-        shown = {name for name in self.fields if name in wanted and name not in self.changed_data}
-        known = self._policy.to_json()
+        # The form rounds durations to whole hours. Skip unedited fields, so that they keep their exact
+        # values.
+        unedited = {name for name in self.fields if name in submitted and name not in self.changed_data}
+        current = self._policy.to_json()
         return {
-            name: value for name, value in wanted.items() if name not in shown and value != known.get(name)
+            name: value
+            for name, value in submitted.items()
+            if name not in unedited and value != current.get(name)
         }
 
 
 @page
 def policy(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id)
-    form = Policy(desk.posted, policies.current(vault))
-    return change(desk, vault, form, form.changes, title=f"Rules of {vault.name}")
+    ctx, vault = vault_desk(request, vault_id)
+    form = Policy(ctx.posted, policies.current(vault))
+    return change(ctx, vault, form, form.changes, title=f"Rules of {vault.name}")
 
 
 def change(
-    desk: Desk,
+    ctx: Desk,
     vault: Vault,
     form: forms.Form,
     changes: Callable[[dict[str, Any]], dict[str, Any]],
     title: str,
 ) -> HttpResponse:
-    """The page of a form that changes the policy: by a request once there is a key. changes: as the API takes
-    them, from the form's cleaned data."""
+    """Handle a form that changes a vault's policy.
+
+    A vault without a key is changed directly. Otherwise the form creates a PolicyChange request. `changes`
+    converts the form's cleaned data to policy changes in the API's format.
+    """
     back = reverse("admin:vault", args=[vault.id])
     if vault.root_keys.exists():
 
-        def make(values: dict[str, Any]) -> TssRequest:
+        def create(values: dict[str, Any]) -> TssRequest:
             return create_request(
                 Wish(
-                    actor=desk.actor,
+                    actor=ctx.actor,
                     vault=vault,
                     type=RequestType.POLICY_CHANGE,
                     policy=changes(values),
@@ -119,12 +125,12 @@ def change(
             )
 
         lead = "The Main group approves a change of the rules, by the rules as they are now."
-        return ask(desk, form, make, title=title, lead=lead, back=back)
+        return ask(ctx, form, create, title=title, lead=lead, back=back)
     del form.fields["description"]
     if form.is_valid():
         try:
-            set_first_policy(actor=desk.actor, vault=vault, changes=changes(form.cleaned_data))
+            set_first_policy(actor=ctx.actor, vault=vault, changes=changes(form.cleaned_data))
             return done(back)
         except ServiceError as error:
             refuse(form, error)
-    return desk.ask(form, title=title, lead="They hold from the first key on.", button="Save", back=back)
+    return ctx.ask(form, title=title, lead="They hold from the first key on.", button="Save", back=back)

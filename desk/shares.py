@@ -1,5 +1,4 @@
-"""Changes of the shares that groups hold: new ones for the same holders, other holders, another Main "
-"group."""
+"""Forms that change a group's shares or role: Refresh and its schedule, Reshare, Erase and RoleChange."""
 
 from typing import Any
 
@@ -23,7 +22,7 @@ from wire.intent import CONVERTED, RETIRED
 
 
 class OfGroup(Note):
-    """A request about one group."""
+    """The base form for a request about one group."""
 
     target_group_id = GroupField([], label="Group")
     field_order: tuple[str, ...] = ("target_group_id", "description")
@@ -37,36 +36,40 @@ class OfGroup(Note):
 
 
 def waiting_to_sign(vault: Vault) -> int:
-    """How many payments and messages new shares would end, since they name the present ones (R27)."""
+    """Count the vault's open Sign requests.
+
+    New shares end a group's open Sign requests, because these refer to the current share set (R27).
+    """
     return TssRequest.objects.filter(vault=vault, type=RequestType.SIGN, state__in=OPEN_STATES).count()
 
 
 @page
 def refresh(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id)
-    form = OfGroup(desk.posted, groups_with_shares(vault), request.GET.get("group", ""))
+    """Create a Refresh request, which gives the same holders new shares."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = OfGroup(ctx.posted, groups_with_shares(vault), request.GET.get("group", ""))
 
-    def make(values: dict[str, Any]) -> TssRequest:
-        return create_request(Wish(actor=desk.actor, vault=vault, type=RequestType.REFRESH, **values))
+    def create(values: dict[str, Any]) -> TssRequest:
+        return create_request(Wish(actor=ctx.actor, vault=vault, type=RequestType.REFRESH, **values))
 
-    number = waiting_to_sign(vault)
+    open_count = waiting_to_sign(vault)
     return ask(
-        desk,
+        ctx,
         form,
-        make,
+        create,
         title=f"Renew shares of {vault.name}",
         lead="The same holders get new shares, and old ones are worthless. Passkeys that holders have added "
         "since count from then on. The key and its addresses stay.",
-        caution=f"Payments or messages that wait to be signed: {number}. If they are the same group's, the "
-        "new shares end them: decide them first, or ask for them again afterwards."
-        if number
+        caution=f"Payments or messages that wait to be signed: {open_count}. If they are the same group's, "
+        "the new shares end them: decide them first, or ask for them again afterwards."
+        if open_count
         else "",
         back=reverse("admin:vault", args=[vault.id]),
     )
 
 
 class Schedule(OfGroup):
-    """every_days: None for never."""
+    """The form for a group's refresh schedule. An empty `every_days` disables the schedule."""
 
     every_days = forms.IntegerField(
         label="Every so many days",
@@ -80,21 +83,23 @@ class Schedule(OfGroup):
 
 @page
 def schedule(request: HttpRequest, vault_id: str) -> HttpResponse:
-    """How often new shares are asked for."""
-    desk, vault = vault_desk(request, vault_id, "mpc_key_group.update")
+    """Set how often the coordinator automatically requests a Refresh of a group."""
+    ctx, vault = vault_desk(request, vault_id, "mpc_key_group.update")
     groups = groups_with_shares(vault)
-    form, back = Schedule(desk.posted, groups), reverse("admin:vault", args=[vault.id])
+    form, back = Schedule(ctx.posted, groups), reverse("admin:vault", args=[vault.id])
     del form.fields["description"]
     if form.is_valid():
-        group = next(each for each in groups if str(each.id) == form.cleaned_data["target_group_id"])
+        group = next(
+            candidate for candidate in groups if str(candidate.id) == form.cleaned_data["target_group_id"]
+        )
         try:
-            schedule_refresh(actor=desk.actor, group=group, every_days=form.cleaned_data["every_days"])
+            schedule_refresh(actor=ctx.actor, group=group, every_days=form.cleaned_data["every_days"])
             return done(back)
         except ServiceError as error:
             refuse(form, error)
     lead = "The site asks for new shares by itself. Holders approve each time, or their nodes' rules do."
     title = f"Renew shares of {vault.name} by itself"
-    return desk.ask(form, title=title, lead=lead, button="Save", back=back)
+    return ctx.ask(form, title=title, lead=lead, button="Save", back=back)
 
 
 class Reshare(Note, Holders):
@@ -103,18 +108,20 @@ class Reshare(Note, Holders):
 
 @page
 def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
-    """Other holders, or another number of them."""
-    desk, vault = vault_desk(request, vault_id)
-    group = next((each for each in groups_with_shares(vault) if str(each.id) == group_id), None)
+    """Create a Reshare request, which changes a group's holders or its threshold."""
+    ctx, vault = vault_desk(request, vault_id)
+    group = next(
+        (candidate for candidate in groups_with_shares(vault) if str(candidate.id) == group_id), None
+    )
     if group is None:
         raise Http404("group")
     holders = [holder.replacement_id or holder.node_id for holder in group.holders.all()]
-    form = Reshare(desk.posted, desk.organisation, holders, initial={"threshold": group.threshold})
+    form = Reshare(ctx.posted, ctx.organisation, holders, initial={"threshold": group.threshold})
 
-    def make(values: dict[str, Any]) -> TssRequest:
+    def create(values: dict[str, Any]) -> TssRequest:
         return create_request(
             Wish(
-                actor=desk.actor,
+                actor=ctx.actor,
                 vault=vault,
                 type=RequestType.RESHARE,
                 target_group_id=group_id,
@@ -125,9 +132,9 @@ def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
         )
 
     return ask(
-        desk,
+        ctx,
         form,
-        make,
+        create,
         title=f"Holders of the {name_of(group.type)} of {vault.name}",
         lead="Enough of today's holders give new shares to those whom you choose here. The key and its "
         "addresses stay.",
@@ -137,33 +144,33 @@ def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
 
 @page
 def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
-    """Request that a group's nodes erase their shares."""
-    desk, vault = vault_desk(request, vault_id)
+    """Create an Erase request, which asks a group's nodes to erase their shares."""
+    ctx, vault = vault_desk(request, vault_id)
     group = group_page.find(vault, group_id)
     if group is None:
         raise Http404("group")
 
-    def make(values: dict[str, Any]) -> TssRequest:
+    def create(values: dict[str, Any]) -> TssRequest:
         return create_request(
-            Wish(actor=desk.actor, vault=vault, type=RequestType.ERASE, target_group_id=group_id, **values)
+            Wish(actor=ctx.actor, vault=vault, type=RequestType.ERASE, target_group_id=group_id, **values)
         )
 
     return ask(
-        desk,
-        Note(desk.posted),
-        make,
+        ctx,
+        Note(ctx.posted),
+        create,
         title=f"Erase the shares of a {group_name(group)} of {vault.name}",
         lead="The Main group approves this on its nodes and proves that it can still use the key. The nodes "
         "of this group then stop using their shares, and erase them after the vault's grace period.",
         about=f"{group_name(group)}: {group_label(group)}",
-        # The preview shows the same warning from the intent.
-        caution=group_page.last_recovery_warning(group) if desk.posted is None else "",
+        # The preview derives the same warning from the intent.
+        caution=group_page.last_recovery_warning(group) if ctx.posted is None else "",
         back=reverse("admin:group", args=[vault.id, group.id]),
     )
 
 
 class Promotion(OfGroup):
-    """original_main: what becomes of the old Main group."""
+    """The form for promoting a Signing group. `original_main` is what happens to the old Main group."""
 
     original_main = forms.ChoiceField(
         label="The old Main group",
@@ -176,16 +183,17 @@ class Promotion(OfGroup):
 
 @page
 def promote(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id)
-    form = Promotion(desk.posted, groups_with_shares(vault, GroupType.SIGNING))
+    """Create a RoleChange request, which makes a Signing group the Main group."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = Promotion(ctx.posted, groups_with_shares(vault, GroupType.SIGNING))
 
-    def make(values: dict[str, Any]) -> TssRequest:
-        return create_request(Wish(actor=desk.actor, vault=vault, type=RequestType.ROLE_CHANGE, **values))
+    def create(values: dict[str, Any]) -> TssRequest:
+        return create_request(Wish(actor=ctx.actor, vault=vault, type=RequestType.ROLE_CHANGE, **values))
 
     return ask(
-        desk,
+        ctx,
         form,
-        make,
+        create,
         title=f"Another Main group for {vault.name}",
         lead="The Main group alone gives shares to others and decides the rules. A Signing group can take "
         "its place; both groups approve.",

@@ -1,4 +1,4 @@
-"""Tables for spreadsheets, which take some texts for formulas."""
+"""CSV downloads with protection against formula injection in spreadsheets."""
 
 import csv
 import io
@@ -8,28 +8,28 @@ from typing import Any
 
 from django.http import HttpResponse, StreamingHttpResponse
 
-# What a program computes or runs instead of showing it, also in full width.
+# A spreadsheet evaluates a cell that starts with one of these characters, or with a full-width form.
 _FORMULA = ("=", "+", "-", "@", "\t", "\r", "\n", *"\uff1d\uff0b\uff0d\uff20")
 
 
 def cell(value: Any) -> str:
-    """As it is to be read. Text that could be a formula gets an apostrophe, which marks it as text."""
+    """Format a value for CSV. Text that looks like a formula gets a leading apostrophe to mark it as text."""
     if isinstance(value, datetime):
         return f"{value:%Y-%m-%d %H:%M:%S}"
     text = str(value)
     return f"'{text}" if isinstance(value, str) and text.lstrip(" ").startswith(_FORMULA) else text
 
 
-def sheet(name: str, head: Sequence[str], rows: Iterable[Sequence[Any]]) -> HttpResponse:
-    """A download in CSV, in UTF-8 with a mark that Excel needs to see that."""
+def sheet(name: str, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> HttpResponse:
+    """Stream the rows as the download `name`.csv, in UTF-8 with the byte order mark that Excel needs."""
 
     def lines() -> Iterator[str]:
-        yield "\ufeff" + _line(head)
+        yield "\ufeff" + _line(columns)
         yield from map(_line, rows)
 
-    answer = StreamingHttpResponse(lines(), content_type="text/csv; charset=utf-8")
-    answer.headers["Content-Disposition"] = f'attachment; filename="{name}.csv"'
-    return answer  # type: ignore[return-value]
+    response = StreamingHttpResponse(lines(), content_type="text/csv; charset=utf-8")
+    response.headers["Content-Disposition"] = f'attachment; filename="{name}.csv"'
+    return response  # type: ignore[return-value]
 
 
 def _line(values: Sequence[Any]) -> str:

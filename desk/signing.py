@@ -1,4 +1,4 @@
-"""What a vault signs: payments on Ethereum and chains like it, and texts. Bitcoins: bitcoins.py."""
+"""Forms for payments on EVM chains and for signing text messages. Bitcoin is in `desk.bitcoins`."""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -32,30 +32,34 @@ from wire.effects.effect import Unreadable
 from wire.effects.ethereum import Transaction
 
 _EVM, _SOLANA = KINDS["eth"][ECDSA], KINDS["sol"][ED25519]
-# Of addresses to pay from.
+# The number of the vault's addresses that are offered as senders.
 _ACCOUNTS = 5
 _GWEI = 10**9
-# EIP-1559's kind of transaction, and what a transfer of a coin and of a usual token take at most.
+# The transaction type of EIP-1559, and the gas limits for sending the native coin and a typical token.
 _TYPE, _COIN_GAS, _TOKEN_GAS = 2, 50_000, 150_000
 _COIN_DECIMALS = 18
 _TRANSFER = hash_message("keccak256", b"transfer(address,uint256)")[:4]
 _PREFIX = "chain "
-# Of the newest signed payments, to find the number of the next.
+# This many of the newest Sign requests are searched to find the next nonce.
 _LOOKED_AT = 200
 _ENDED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE, State.FAILED)
 
 
 class Signed(Note):
-    """Where a vault has several Signing groups, one of them is chosen."""
+    """The base form for Sign requests."""
 
     def choose_group(self, vault: Vault) -> None:
+        """Add a field for choosing the group that signs, if the vault has several Signing groups."""
         groups = groups_with_shares(vault, GroupType.SIGNING)
         if len(groups) > 1:
             self.fields["target_group_id"] = GroupField(groups, label="Who signs")
 
 
 class Payment(Signed):
-    """to: for whom the book has no name."""
+    """The form for a payment on an EVM chain.
+
+    `payee` is a recipient from the address book, and `to` is for an address that is not listed there.
+    """
 
     payee = forms.ChoiceField(label="Pay to", required=False)
     to = forms.CharField(
@@ -63,7 +67,7 @@ class Payment(Signed):
         help_text="Only for somebody who is not in the vault's address book. Compare it in full.",
         required=False,
         max_length=60,
-        # On a phone too it is seen whole.
+        # A text area shows the whole address even on a phone.
         widget=forms.Textarea(attrs={"rows": 2, "spellcheck": "false"}),
     )
     amount = forms.DecimalField(label="Amount", min_value=Decimal(0), max_digits=40, decimal_places=18)
@@ -85,23 +89,24 @@ class Payment(Signed):
         required=False,
     )
     field_order = ("payee", "to", "amount", "asset", "account", "description", "gas_price", "nonce")
-    # What most people leave as it is.
+    # Most users keep the defaults of these fields, so the template collapses them.
     folded, folded_title = ("gas_price", "nonce"), "Fee, and number of the payment"
 
-    def __init__(self, data: Any, book: Book, accounts: list[str]) -> None:
+    def __init__(self, data: Any, address_book: Book, accounts: list[str]) -> None:
         super().__init__(data)
-        self._payees = {each.name: each for each in book.payees if each.chain.startswith(_PREFIX)}
-        self._assets = {f"{each.symbol} {each.chain}": each for each in _assets(book)}
+        self._payees = {entry.name: entry for entry in address_book.payees if entry.chain.startswith(_PREFIX)}
+        self._assets = {f"{entry.symbol} {entry.chain}": entry for entry in _assets(address_book)}
         choices: dict[str, list[tuple[Any, str]]] = {
             "payee": [
                 ("", "somebody else"),
                 *(
-                    (name, f"{name}: {each.address}, {chains.spoken(each.chain)}")
-                    for name, each in self._payees.items()
+                    (name, f"{name}: {entry.address}, {chains.spoken(entry.chain)}")
+                    for name, entry in self._payees.items()
                 ),
             ],
             "asset": [
-                (key, f"{each.symbol} on {chains.spoken(each.chain)}") for key, each in self._assets.items()
+                (key, f"{entry.symbol} on {chains.spoken(entry.chain)}")
+                for key, entry in self._assets.items()
             ],
             "account": list(enumerate(accounts)),
         }
@@ -114,46 +119,49 @@ class Payment(Signed):
 
     def clean(self) -> dict[str, Any]:
         values: dict[str, Any] = super().clean() or {}
-        payee, asset = self._payees.get(values.get("payee", "")), self._assets.get(values.get("asset", ""))
-        typed = values.get("to", "")
-        if payee and typed:
+        recipient, asset = (
+            self._payees.get(values.get("payee", "")),
+            self._assets.get(values.get("asset", "")),
+        )
+        typed_address = values.get("to", "")
+        if recipient and typed_address:
             self.add_error("to", "Choose a name or type an address, not both.")
-        elif not payee and not _is_account(typed):
+        elif not recipient and not _is_account(typed_address):
             self.add_error("to", "This is no address: copy it again, with its checksum.")
-        elif payee and asset and payee.chain != asset.chain:
-            self.add_error("asset", f"{payee.name} is paid on {chains.spoken(payee.chain)}.")
+        elif recipient and asset and recipient.chain != asset.chain:
+            self.add_error("asset", f"{recipient.name} is paid on {chains.spoken(recipient.chain)}.")
         if asset and "amount" in values and values["amount"].scaleb(asset.decimals) % 1:
             self.add_error("amount", f"{asset.symbol} has {asset.decimals} decimals.")
         return values
 
     def transaction(self, values: dict[str, Any]) -> Transaction:
-        """What is to be signed, of a valid form."""
-        payee, asset = self._payees.get(values["payee"]), self._assets[values["asset"]]
-        to = bytes.fromhex((payee.address if payee else values["to"])[2:])
+        """Build the unsigned transaction from the cleaned data of a valid form."""
+        recipient, asset = self._payees.get(values["payee"]), self._assets[values["asset"]]
+        to = bytes.fromhex((recipient.address if recipient else values["to"])[2:])
         amount, price = int(values["amount"].scaleb(asset.decimals)), int(values["gas_price"] * _GWEI)
-        paid: dict[str, Any] = {"to": to, "value": amount, "data": b"", "gas": _COIN_GAS}
+        fields: dict[str, Any] = {"to": to, "value": amount, "data": b"", "gas": _COIN_GAS}
         if asset.contract:
             data = _TRANSFER + to.rjust(32, b"\0") + amount.to_bytes(32)
-            paid = {"to": bytes.fromhex(asset.contract[2:]), "value": 0, "data": data, "gas": _TOKEN_GAS}
+            fields = {"to": bytes.fromhex(asset.contract[2:]), "value": 0, "data": data, "gas": _TOKEN_GAS}
         return Transaction(
             _TYPE,
             nonce=values["nonce"] or 0,
             gas_price=price,
             tip=min(price, _GWEI),
             chain_id=int(asset.chain.removeprefix(_PREFIX)),
-            **paid,
+            **fields,
         )
 
 
-def _assets(book: Book) -> Iterator[Token]:
-    """Coins first."""
+def _assets(address_book: Book) -> Iterator[Token]:
+    """Yield the native coins of the known EVM chains, and then the address book's EVM tokens."""
     for chain in chains.KNOWN:
         yield Token(chain, "", chains.symbol(chain), _COIN_DECIMALS)
-    yield from (each for each in book.tokens if each.chain.startswith(_PREFIX))
+    yield from (entry for entry in address_book.tokens if entry.chain.startswith(_PREFIX))
 
 
 def _is_account(text: str) -> bool:
-    """With its checksum (EIP-55): one letter less, and the money is gone."""
+    """Return whether `text` is an address with a valid EIP-55 checksum, since a typo would lose the money."""
     try:
         return len(text) == 42 and text == evm_address(bytes.fromhex(text.removeprefix("0x")))
     except ValueError:
@@ -162,21 +170,22 @@ def _is_account(text: str) -> bool:
 
 @page
 def pay(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id)
-    form = Payment(desk.posted, policies.current(vault).book, _accounts(vault))
+    """Create a Sign request for a coin or token payment on an EVM chain."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = Payment(ctx.posted, policies.current(vault).book, _accounts(vault))
     form.choose_group(vault)
 
-    def make(values: dict[str, Any]) -> TssRequest:
+    def create(values: dict[str, Any]) -> TssRequest:
         path, payment = (*_EVM.path, values["account"]), form.transaction(values)
         if values["nonce"] is None:
             payment = replace(payment, nonce=_sent(vault, path, payment.chain_id))
         batch = Batch(ECDSA, "keccak256", (BatchItem(payment.encode(), path),))
-        return sign(desk, vault, batch, values)
+        return sign(ctx, vault, batch, values)
 
     return ask(
-        desk,
+        ctx,
         form,
-        make,
+        create,
         title=f"Pay from {vault.name}",
         lead="On Ethereum and chains like it. Holders approve what is signed here; when it is, the "
         "request's page has the transaction, ready to be sent.",
@@ -185,28 +194,29 @@ def pay(request: HttpRequest, vault_id: str) -> HttpResponse:
 
 
 def _accounts(vault: Vault) -> list[str]:
+    """Return the vault's first EVM addresses, or none if it has no secp256k1 key."""
     root = vault.root_keys.filter(curve=SECP256K1.name.upper()).first()
     if root is None:
         return []
-    wanted = Wanted(chain="eth", first=0, count=_ACCOUNTS)
-    return [row["address"] for row in addresses(vault, wanted)["addresses"]]
+    address_query = Wanted(chain="eth", first=0, count=_ACCOUNTS)
+    return [row["address"] for row in addresses(vault, address_query)["addresses"]]
 
 
 def _sent(vault: Vault, path: tuple[int, ...], chain_id: int | None) -> int:
-    """The number that the next payment from there gets, by those that were asked for here."""
+    """Return the next nonce for the key at `path` on a chain, based on the vault's recent Sign requests."""
     rows = TssRequest.objects.filter(vault=vault, type=RequestType.SIGN).exclude(state__in=_ENDED)
-    numbers = [-1]
+    nonces = [-1]
     for text in rows.order_by("-created_at").values_list("intent", flat=True)[:_LOOKED_AT]:
         batch = intent_of(text).sign
         for item in batch.items if batch and batch.hash == "keccak256" else ():
             with suppress(Unreadable):
                 payment = Transaction.parse(item.message)
-                numbers += [payment.nonce] if (item.path, payment.chain_id) == (path, chain_id) else []
-    return max(numbers) + 1
+                nonces += [payment.nonce] if (item.path, payment.chain_id) == (path, chain_id) else []
+    return max(nonces) + 1
 
 
 class Message(Signed):
-    """A text, which pays nothing."""
+    """The form for signing a text message, which moves no funds."""
 
     text = forms.CharField(label="Text", max_length=4000, widget=forms.Textarea(attrs={"rows": 6}))
     chain = forms.ChoiceField(
@@ -220,34 +230,36 @@ class Message(Signed):
 
 @page
 def message(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id)
-    form = Message(desk.posted)
+    """Create a Sign request for a text message, signed by the vault's first EVM or Solana address."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = Message(ctx.posted)
     form.choose_group(vault)
 
-    def make(values: dict[str, Any]) -> TssRequest:
-        # Forms have the line ends of a browser.
+    def create(values: dict[str, Any]) -> TssRequest:
+        # Browsers submit line breaks as CRLF.
         text = values["text"].replace("\r\n", "\n").encode()
         if values["chain"] == "eth":
             text = evm_text(text)
             batch = Batch(ECDSA, "keccak256", (BatchItem(text, (*_EVM.path, 0)),))
         else:
             batch = Batch(ED25519, "none", (BatchItem(text, (*_SOLANA.path, 0)),))
-        return sign(desk, vault, batch, values)
+        return sign(ctx, vault, batch, values)
 
     return ask(
-        desk,
+        ctx,
         form,
-        make,
+        create,
         title=f"Sign a text with {vault.name}",
         lead="To prove that an address is yours, or to log in somewhere. It is signed by the first address.",
         back=reverse("admin:vault", args=[vault.id]),
     )
 
 
-def sign(desk: Desk, vault: Vault, batch: Batch, values: dict[str, Any]) -> TssRequest:
+def sign(ctx: Desk, vault: Vault, batch: Batch, values: dict[str, Any]) -> TssRequest:
+    """Create a Sign request for `batch`, taking the group and the note from the form's cleaned data."""
     return create_request(
         Wish(
-            actor=desk.actor,
+            actor=ctx.actor,
             vault=vault,
             type=RequestType.SIGN,
             batch=batch,

@@ -1,4 +1,4 @@
-"""A payment that is signed and not mined."""
+"""The form for speeding up or cancelling a payment that is signed but not mined."""
 
 from typing import Any
 
@@ -35,12 +35,13 @@ class Replacement(Note):
 
 @page
 def replace(request: HttpRequest, request_id: str) -> HttpResponse:
+    """Create a Sign request that replaces a pending transaction with one that pays higher fees."""
     row = found_request(viewer_of(request), request_id)  # type: ignore[arg-type]
-    desk = at_desk(request, row.organisation_id, SCOPE)
+    ctx = at_desk(request, row.organisation_id, SCOPE)
 
-    def make(values: dict[str, Any]) -> TssRequest:
+    def create(values: dict[str, Any]) -> TssRequest:
         return replace_request(
-            actor=desk.actor,
+            actor=ctx.actor,
             request=row,
             call_off=values["instead"] == "nothing",
             rise=values["rise"],
@@ -48,9 +49,9 @@ def replace(request: HttpRequest, request_id: str) -> HttpResponse:
         )
 
     return ask(
-        desk,
-        Replacement(desk.posted),
-        make,
+        ctx,
+        Replacement(ctx.posted),
+        create,
         title="A payment that is stuck",
         lead="Once it is signed, send the new transaction as you did this one. The network takes one of "
         "the two.",

@@ -1,4 +1,4 @@
-"""Whole private keys that come in or go out: what a node printed is pasted here."""
+"""Forms for importing and exporting a whole private key. The user pastes the output of a node's command."""
 
 from typing import Any
 
@@ -26,7 +26,7 @@ _MAX_BYTES = 16_384
 
 
 class Pasted(Note):
-    """What a command of a node printed."""
+    """The base form with a field for the output of a node's command."""
 
     printed = forms.CharField(
         label="What the node printed", max_length=_MAX_BYTES, widget=forms.Textarea(attrs={"rows": 6})
@@ -34,24 +34,25 @@ class Pasted(Note):
     field_order: tuple[str, ...] = ("printed", "description")
 
 
-def _read(text: str, form: type[AskedImport] | type[Recipient], command: str) -> Any:
-    """Raises ServiceError 2006."""
+def _read(text: str, record_type: type[AskedImport] | type[Recipient], command: str) -> Any:
+    """Parse the pasted output of `command` as a `record_type`. Raises ServiceError 2006."""
     try:
-        return form.from_json(parse_json(text.encode(), max_bytes=_MAX_BYTES), "printed")
+        return record_type.from_json(parse_json(text.encode(), max_bytes=_MAX_BYTES), "printed")
     except (CanonicalError, WireError):
         raise invalid("printed", f"this is not what `{command}` prints: paste all of it") from None
 
 
 @page
 def export(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id)
+    """Create an Export request for the recipient whose offer the user has pasted."""
+    ctx, vault = vault_desk(request, vault_id)
     command = f"{settings.QUORATE['SIGNER_COMMAND']} export offer {vault.id}"
 
-    def make(values: dict[str, Any]) -> TssRequest:
+    def create(values: dict[str, Any]) -> TssRequest:
         recipient = _read(values["printed"], Recipient, command)
         return create_request(
             Wish(
-                actor=desk.actor,
+                actor=ctx.actor,
                 vault=vault,
                 type=RequestType.EXPORT,
                 recipient=recipient,
@@ -60,9 +61,9 @@ def export(request: HttpRequest, vault_id: str) -> HttpResponse:
         )
 
     return ask(
-        desk,
-        Pasted(desk.posted),
-        make,
+        ctx,
+        Pasted(ctx.posted),
+        create,
         title=f"Give the private key of {vault.name} out",
         lead="Whoever gets it signs alone, for ever, with every address of the vault. Their node makes a "
         "key that opens it:",
@@ -72,22 +73,22 @@ def export(request: HttpRequest, vault_id: str) -> HttpResponse:
 
 
 class Brought(Pasted, Holders):
-    """Into a new Main group."""
+    """The form for importing a key, with the holders and threshold of the new Main group."""
 
     field_order: tuple[str, ...] = ("printed", "key_share_holders", "threshold", "description")
 
 
 @page
 def bring(request: HttpRequest, vault_id: str) -> HttpResponse:
-    """The key of another wallet becomes that of a vault which has none."""
-    desk, vault = vault_desk(request, vault_id)
+    """Create a Main group and an Import request, which gives an empty vault an existing private key."""
+    ctx, vault = vault_desk(request, vault_id)
     command = f"{settings.QUORATE['SIGNER_COMMAND']} import bring {vault.id} --curve secp256k1"
 
-    def make(values: dict[str, Any]) -> TssRequest:
-        brought = _read(values["printed"], AskedImport, command).brought()
+    def create(values: dict[str, Any]) -> TssRequest:
+        imported_keys = _read(values["printed"], AskedImport, command).brought()
         holders = Holders.chosen(values)
         group = services.create_group(
-            actor=desk.actor,
+            actor=ctx.actor,
             vault=vault,
             type=GroupType.MAIN,
             participants=len(holders),
@@ -96,19 +97,19 @@ def bring(request: HttpRequest, vault_id: str) -> HttpResponse:
         )
         return create_request(
             Wish(
-                actor=desk.actor,
+                actor=ctx.actor,
                 vault=vault,
                 type=RequestType.IMPORT,
                 target_group_id=str(group.id),
-                brought=brought,
+                brought=imported_keys,
                 description=values["description"],
             )
         )
 
     return ask(
-        desk,
-        Brought(desk.posted, desk.organisation),
-        make,
+        ctx,
+        Brought(ctx.posted, ctx.organisation),
+        create,
         title=f"Bring a private key into {vault.name}",
         lead="Whoever has it today can still use it. One of the holders reads it into their node, which "
         "prints what is to be pasted here:",

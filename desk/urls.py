@@ -1,4 +1,4 @@
-"""Paths under /admin/desk/."""
+"""URL patterns of the forms, under /admin/desk/ and in the URL namespace "desk"."""
 
 from django.urls import path
 

@@ -1,4 +1,4 @@
-"""A vault, its first key, and the groups that hold shares of it."""
+"""Forms for creating and renaming a vault, generating its first key, and adding groups."""
 
 from collections.abc import Callable
 from typing import Any
@@ -22,29 +22,32 @@ from vaults.models import Group, GroupStatus, GroupType, Vault
 
 
 def vault_desk(request: HttpRequest, vault_id: str, scope: str = SCOPE) -> tuple[Desk, Vault]:
-    """Raises Http404, PermissionDenied."""
+    """Return the context and the vault, after checking that the member's role allows `scope`.
+
+    Raises Http404 or PermissionDenied.
+    """
     viewer = viewer_of(request)
     vault = found_vault(viewer, vault_id)  # type: ignore[arg-type]
     return at_desk(request, vault.organisation_id, scope), vault
 
 
 def groups_with_shares(vault: Vault, *types: GroupType) -> list[Group]:
-    """Those that hold shares now."""
+    """Return the vault's groups that hold shares now, oldest first, optionally only those of `types`."""
     return list(
         selectors.groups(vault=vault, types=types).filter(status=GroupStatus.VALID).order_by("created_at")
     )
 
 
 class GroupField(forms.ChoiceField):
-    """One of some groups; where there is one alone it is chosen."""
+    """A field for choosing one of `groups`. The first group is preselected."""
 
     def __init__(self, groups: list[Group], **options: Any) -> None:
-        found = [(str(each.id), f"{name_of(each.type)}: {group_label(each)}") for each in groups]
-        super().__init__(choices=found, initial=found[0][0] if found else "", **options)
+        choices = [(str(group.id), f"{name_of(group.type)}: {group_label(group)}") for group in groups]
+        super().__init__(choices=choices, initial=choices[0][0] if choices else "", **options)
 
 
 class NewVault(Holders):
-    """A vault, and in the same step who shall hold its key."""
+    """The form for a new vault, together with the holders of its key."""
 
     name = forms.CharField(label="Name", max_length=30)
     field_order: tuple[str, ...] = ("name", "key_share_holders", "threshold")
@@ -52,11 +55,11 @@ class NewVault(Holders):
 
 @page
 def new_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    desk = at_desk(request, organisation_id, "mpc_vault.create")
+    ctx = at_desk(request, organisation_id, "mpc_vault.create")
 
-    form = NewVault(desk.posted, desk.organisation)
+    form = NewVault(ctx.posted, ctx.organisation)
     lead = "A vault has one key, of which each holder gets a share. Every holder approves before it is made."
-    return ask(desk, form, _first_key(desk, form), title="New vault", lead=lead, back=reverse("admin:vaults"))
+    return ask(ctx, form, _first_key(ctx, form), title="New vault", lead=lead, back=reverse("admin:vaults"))
 
 
 class Name(forms.Form):
@@ -65,44 +68,46 @@ class Name(forms.Form):
 
 @page
 def rename(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id, "mpc_vault.update")
-    form, back = Name(desk.posted, initial={"name": vault.name}), reverse("admin:vault", args=[vault.id])
+    ctx, vault = vault_desk(request, vault_id, "mpc_vault.update")
+    form, back = Name(ctx.posted, initial={"name": vault.name}), reverse("admin:vault", args=[vault.id])
     if form.is_valid():
         try:
-            services.update_vault(actor=desk.actor, vault=vault, name=form.cleaned_data["name"])
+            services.update_vault(actor=ctx.actor, vault=vault, name=form.cleaned_data["name"])
             return done(back)
         except ServiceError as error:
             refuse(form, error)
-    return desk.ask(form, title=f"Rename {vault.name}", button="Rename", back=back)
+    return ctx.ask(form, title=f"Rename {vault.name}", button="Rename", back=back)
 
 
 @page
 def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
-    """For a vault that was made without one, or whose first request came to nothing."""
-    desk, vault = vault_desk(request, vault_id)
-    form = Holders(desk.posted, desk.organisation)
+    """Create a KeyGen request for a vault that was created without one, or whose first request failed."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = Holders(ctx.posted, ctx.organisation)
     lead = "Each holder gets a share of the key, and every holder approves before it is made."
     back = reverse("admin:vault", args=[vault.id])
-    make = _first_key(desk, form, vault.name)
-    return ask(desk, form, make, title=f"Make the key of {vault.name}", lead=lead, back=back)
+    create = _first_key(ctx, form, vault.name)
+    return ask(ctx, form, create, title=f"Make the key of {vault.name}", lead=lead, back=back)
 
 
-def _first_key(desk: Desk, form: Holders, vault_name: str = "") -> Callable[[dict[str, Any]], TssRequest]:
-    def make(values: dict[str, Any]) -> TssRequest:
-        known = {node.pk: node for node in form.nodes}
+def _first_key(ctx: Desk, form: Holders, vault_name: str = "") -> Callable[[dict[str, Any]], TssRequest]:
+    """Return a function that creates the KeyGen request, and the vault if new, from the cleaned data."""
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        nodes_by_id = {node.pk: node for node in form.nodes}
         return ask_for_first_key(
-            actor=desk.actor,
-            organisation=desk.organisation,
+            actor=ctx.actor,
+            organisation=ctx.organisation,
             vault_name=vault_name or values["name"],
-            nodes=[known[node_id] for node_id in values["key_share_holders"]],
+            nodes=[nodes_by_id[node_id] for node_id in values["key_share_holders"]],
             threshold=values["threshold"],
         )
 
-    return make
+    return create
 
 
 class NewGroup(Note, Holders):
-    """type: what the group is for."""
+    """The form for a new Signing or Recovery group."""
 
     key_share_holder_group_type = forms.ChoiceField(
         label="What it is for",
@@ -129,12 +134,13 @@ class NewGroup(Note, Holders):
 
 @page
 def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
-    desk, vault = vault_desk(request, vault_id)
+    """Create a group, and the request with which the Main group gives it shares of the same key."""
+    ctx, vault = vault_desk(request, vault_id)
 
-    def make(values: dict[str, Any]) -> TssRequest:
+    def create(values: dict[str, Any]) -> TssRequest:
         holders = Holders.chosen(values)
         group = services.create_group(
-            actor=desk.actor,
+            actor=ctx.actor,
             vault=vault,
             type=values["key_share_holder_group_type"],
             participants=len(holders),
@@ -144,7 +150,7 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
         main = next(iter(groups_with_shares(vault, GroupType.MAIN)), None)
         return create_request(
             Wish(
-                actor=desk.actor,
+                actor=ctx.actor,
                 vault=vault,
                 type=RequestType.KEY_GEN_FROM_KEY_GROUP,
                 target_group_id=str(group.id),
@@ -154,7 +160,7 @@ def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
             )
         )
 
-    form = NewGroup(desk.posted, desk.organisation)
+    form = NewGroup(ctx.posted, ctx.organisation)
     lead = "The Main group gives shares of the same key to other holders, and keeps its own."
     back = reverse("admin:vault", args=[vault.id])
-    return ask(desk, form, make, title=f"New group of {vault.name}", lead=lead, back=back)
+    return ask(ctx, form, create, title=f"New group of {vault.name}", lead=lead, back=back)

@@ -1,4 +1,4 @@
-"""Where programs of the organisation are told of what happens."""
+"""Pages for listing, creating and managing an organisation's webhook endpoints."""
 
 from django import forms
 from django.http import HttpRequest, HttpResponse
@@ -17,9 +17,9 @@ _EVENTS = [(name, f"{plain(words)[:-1]} ({name})") for name, words in ALL.items(
 
 @page
 def webhooks(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    desk = at_desk(request, organisation_id, "webhook.read")
-    endpoints = selectors.endpoints(organisation=desk.organisation).order_by("status", "-created_at")
-    return desk.show("webhooks", title="Webhooks", endpoints=endpoints)
+    ctx = at_desk(request, organisation_id, "webhook.read")
+    endpoints = selectors.endpoints(organisation=ctx.organisation).order_by("status", "-created_at")
+    return ctx.show("webhooks", title="Webhooks", endpoints=endpoints)
 
 
 class NewEndpoint(forms.Form):
@@ -36,35 +36,35 @@ class NewEndpoint(forms.Form):
 
 @page
 def new_webhook(request: HttpRequest, organisation_id: str) -> HttpResponse:
-    desk = at_desk(request, organisation_id, "webhook.edit")
-    form = NewEndpoint(desk.posted)
+    ctx = at_desk(request, organisation_id, "webhook.edit")
+    form = NewEndpoint(ctx.posted)
     if form.is_valid():
         try:
-            made = services.create_endpoint(
-                actor=desk.actor, organisation=desk.organisation, **form.cleaned_data
+            endpoint = services.create_endpoint(
+                actor=ctx.actor, organisation=ctx.organisation, **form.cleaned_data
             )
-            return done(reverse("desk:webhook", args=[made.id]))
+            return done(reverse("desk:webhook", args=[endpoint.id]))
         except ServiceError as error:
             refuse(form, error)
     back = reverse("desk:webhooks", args=[organisation_id])
-    return desk.ask(form, title="New webhook", button="Add it", back=back)
+    return ctx.ask(form, title="New webhook", button="Add it", back=back)
 
 
 @page
 def webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
-    """One endpoint: how its deliveries go, a test event, on and off."""
-    desk, endpoint = _endpoint(request, endpoint_id, "webhook.read")
-    form = forms.Form(desk.posted)
+    """Show an endpoint with its recent deliveries. A POST sends a test event or changes its status."""
+    ctx, endpoint = _endpoint(request, endpoint_id, "webhook.read")
+    form = forms.Form(ctx.posted)
     if form.is_valid():
-        desk, endpoint = _endpoint(request, endpoint_id, "webhook.edit")
+        ctx, endpoint = _endpoint(request, endpoint_id, "webhook.edit")
         try:
-            _act(desk, endpoint, request.POST.get("act", ""))
+            _act(ctx, endpoint, request.POST.get("act", ""))
             return done(request.path)
         except ServiceError as error:
             refuse(form, error)
-    may_edit = desk.may("webhook.edit")
+    may_edit = ctx.may("webhook.edit")
     newest = next(iter(signing.valid_secrets(endpoint, timezone.now())))
-    return desk.show(
+    return ctx.show(
         "webhook",
         title="Webhook",
         form=form,
@@ -76,15 +76,14 @@ def webhook(request: HttpRequest, endpoint_id: str) -> HttpResponse:
     )
 
 
-def _act(desk: Desk, endpoint: WebhookEndpoint, act: str) -> None:
-    if act == "test":
-        services.send_test(
-            actor=desk.actor, organisation=desk.organisation, type=endpoint.subscribed_events[0]
-        )
-    elif act in EndpointStatus.values:
-        services.update_endpoint(actor=desk.actor, endpoint=endpoint, status=act)
+def _act(ctx: Desk, endpoint: WebhookEndpoint, action: str) -> None:
+    if action == "test":
+        services.send_test(actor=ctx.actor, organisation=ctx.organisation, type=endpoint.subscribed_events[0])
+    elif action in EndpointStatus.values:
+        services.update_endpoint(actor=ctx.actor, endpoint=endpoint, status=action)
 
 
 def _endpoint(request: HttpRequest, endpoint_id: str, scope: str) -> tuple[Desk, WebhookEndpoint]:
+    """Return the context and the endpoint, after checking that the member's role allows `scope`."""
     endpoint = found(WebhookEndpoint.objects.all(), endpoint_id)
     return at_desk(request, endpoint.organisation_id, scope), endpoint

@@ -1,4 +1,4 @@
-"""Template filters."""
+"""Template filters for untrusted text, display labels and times."""
 
 import re
 from datetime import datetime
@@ -19,13 +19,13 @@ _TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d) UTC")
 
 @register.filter
 def neutral(text: str) -> SafeString:
-    """Text of others, escaped, on its own for the writing direction, with what would deceive made visible."""
+    """Render untrusted text: escaped, in its own writing direction, with deceptive characters marked."""
     return pieces(neutralise(str(text)))
 
 
 @register.filter
 def pieces(text: Neutral) -> SafeString:
-    """As `neutral`, of what it made."""
+    """Render text that has already been sanitised, in the same way as the `neutral` filter."""
     runs = format_html_join(
         "",
         "{}",
@@ -39,35 +39,39 @@ def pieces(text: Neutral) -> SafeString:
 
 @register.filter
 def plain(sentence: str) -> SafeString:
-    """A sentence that the site made for callers of its API too, for people; names in it are others' text."""
-    # Its times, in the reader's own zone.
-    return mark_safe(_TIME.sub(_moment, _whole(words.plain(str(sentence)))))  # noqa: S308 - it is escaped
+    """Render a sentence that was written for API clients in the dashboard's own terms.
+
+    The sentence may contain user-supplied names, so it is treated as untrusted text.
+    """
+    # Mark up the times in the sentence, so that they are shown in the reader's time zone.
+    # It is already escaped.
+    return mark_safe(_TIME.sub(_moment, _whole(words.plain(str(sentence)))))  # noqa: S308
 
 
-def _moment(found: "re.Match[str]") -> str:
-    return moment(datetime.fromisoformat(f"{found[1]}+00:00"))
+def _moment(match: "re.Match[str]") -> str:
+    return moment(datetime.fromisoformat(f"{match[1]}+00:00"))
 
 
 @register.filter
 def named(sentence: str, request: TssRequest) -> SafeString:
-    """What a request would do, with names in place of ids."""
+    """Render a request's summary with names instead of ids."""
     return _whole(words.named(sentence, request))
 
 
 def _whole(text: str) -> SafeString:
-    """As `neutral`, however long: what a payment does stands at its end too."""
+    """Render untrusted text without truncating it, because the end of a payment's summary matters too."""
     return pieces(neutralise(text, len(text)))
 
 
 @register.filter
 def title_of(request: TssRequest) -> str:
-    """What a request is called; reads `target_group`."""
+    """Return the request's title. Load `target_group` with the request."""
     return words.title(request)
 
 
 @register.filter
 def moment(time: datetime) -> SafeString:
-    """A time, which a script on the page tells in the reader's own zone."""
+    """Render a time as a <time> element, which page.js converts to the reader's time zone."""
     return format_html(
         '<time datetime="{}" data-moment>{} UTC</time>', time.isoformat(), f"{time:%Y-%m-%d %H:%M}"
     )

@@ -1,7 +1,7 @@
-// What every page does: it tells times in the reader's own zone, and lets the keyboard scroll wide tables.
+// Runs on every page. It shows times in the reader's time zone, and makes wide tables scrollable by keyboard.
 const format = new Intl.DateTimeFormat("sv-SE", { dateStyle: "short", timeStyle: "short" });
 
-function finish() {
+function enhancePage() {
   for (const time of document.querySelectorAll("time[data-moment]")) {
     time.title = time.textContent;
     time.textContent = format.format(new Date(time.dateTime));
@@ -19,7 +19,7 @@ function finish() {
   }
 }
 
-finish();
-addEventListener("resize", finish);
-// Parts of a page that follows what happens come anew.
-new MutationObserver(finish).observe(document.body, { childList: true, subtree: true });
+enhancePage();
+addEventListener("resize", enhancePage);
+// Run again whenever live.js replaces a part of the page.
+new MutationObserver(enhancePage).observe(document.body, { childList: true, subtree: true });

@@ -1,11 +1,11 @@
-// A form is sent once, however often its button is pressed.
+// Prevents double submission by disabling a form's buttons when it is submitted.
 for (const form of document.querySelectorAll("form[data-once]")) {
   form.addEventListener("submit", () =>
-    // Only then: a disabled button sends no value.
+    // Disable them only after the submit event, because a disabled button does not send its value.
     setTimeout(() => form.querySelectorAll("button").forEach((button) => { button.disabled = true; })),
   );
 }
-// Who comes back by the browser's button finds the page as it was left.
+// The browser's back button restores the page with its buttons disabled, so enable them again.
 addEventListener("pageshow", () => document.querySelectorAll("form[data-once] button").forEach((button) => {
   button.disabled = false;
 }));
