@@ -35,11 +35,8 @@ def first_steps(viewer: Viewer) -> tuple[Step, ...]:
         node_page = Act("Open my node's page", f"http://127.0.0.1:{product.NODE_PAGE_PORT}/")
         text = "Compare words with the other holders, and say where your node writes to you"
         steps.append(Step(text, (node_page,)))
-        if passkeys.installed():
-            to_passkeys = Act("My passkeys", f"{passkeys.HOME}passkeys")
-            steps.append(
-                Step("Let your passkey approve for your node", (to_passkeys,), all(passkeys_per_node))
-            )
+        to_passkeys = Act("My passkeys", f"{passkeys.HOME}passkeys")
+        steps.append(Step("Let your passkey approve for your node", (to_passkeys,), all(passkeys_per_node)))
     elif not viewer.administers:
         steps.append(Step("Wait until an administrator lets your node join: ask for its line", ()))
     if not has_key and viewer.works_in:

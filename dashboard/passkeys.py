@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 
-from django.apps import apps
 from django.templatetags.static import static
 
 from tss.models import TssRequest
@@ -30,29 +29,22 @@ class PasskeyVote:
     reasons: tuple[str, ...] = REASONS
 
 
-def installed() -> bool:
-    """Whether this site has passkeys."""
-    return apps.is_installed("accounts")
-
-
-def vote_on(request: TssRequest) -> PasskeyVote | None:
+def vote_on(request: TssRequest) -> PasskeyVote:
     """Return the endpoints for voting on the request with a passkey."""
-    if not installed():
-        return None
     path = f"{HOME}requests/{request.id}"
     return PasskeyVote(f"{path}/vote/options", f"{path}/vote", f"{path}/code")
 
 
 def freeze_url(vault: Vault) -> str:
     """Return the endpoint for freezing the vault with a holder's passkey."""
-    return f"{HOME}vaults/{vault.id}/freeze" if installed() else ""
+    return f"{HOME}vaults/{vault.id}/freeze"
 
 
 def script() -> str:
     """Return the URL of the script that handles the vote and freeze buttons."""
-    return static("accounts/vote.js") if installed() else ""
+    return static("accounts/vote.js")
 
 
 def receipt_of(request: TssRequest) -> str:
     """Return the URL of the signed receipt for the user's passkey vote on the request."""
-    return f"{HOME}requests/{request.id}/receipt" if installed() else ""
+    return f"{HOME}requests/{request.id}/receipt"

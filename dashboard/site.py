@@ -6,7 +6,6 @@ from typing import Any
 
 from django.contrib.admin import AdminSite
 from django.contrib.auth import REDIRECT_FIELD_NAME
-from django.contrib.auth.forms import AuthenticationForm
 from django.contrib.auth.views import redirect_to_login
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
@@ -33,8 +32,6 @@ class QuorateAdminSite(AdminSite):
     index_template = "dashboard/index.html"
     site_url = None
     enable_nav_sidebar = False
-    # The framework's own form lets staff in only.
-    login_form = AuthenticationForm
 
     def has_permission(self, request: HttpRequest) -> bool:
         return viewer_of(request) is not None
@@ -77,31 +74,23 @@ class QuorateAdminSite(AdminSite):
         return SimpleLazyObject(partial(super().get_app_list, request, app_label))
 
     def each_context(self, request: HttpRequest) -> dict[str, Any]:
-        return {**super().each_context(request), "account_url": passkeys.HOME if passkeys.installed() else ""}
+        return {**super().each_context(request), "account_url": passkeys.HOME}
 
     def login(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         if request.user.is_authenticated and not self.has_permission(request):
             raise PermissionDenied  # Another login would only lead back here.
-        if passkeys.installed():
-            next_url = request.GET.get(REDIRECT_FIELD_NAME, reverse("admin:index"))
-            return redirect_to_login(next_url, passkeys.LOGIN)
-        return super().login(request, extra_context)
+        next_url = request.GET.get(REDIRECT_FIELD_NAME, reverse("admin:index"))
+        return redirect_to_login(next_url, passkeys.LOGIN)
 
     def logout(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        if passkeys.installed():
-            return HttpResponseRedirect(passkeys.LOGOUT, preserve_request=True)
-        return super().logout(request, extra_context)
+        return HttpResponseRedirect(passkeys.LOGOUT, preserve_request=True)
 
     def password_change(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         # Django's own view has no attempt limit, requires no recent login and writes no audit row.
-        if passkeys.installed():
-            return HttpResponseRedirect(passkeys.PASSWORD)
-        return super().password_change(request, extra_context)
+        return HttpResponseRedirect(passkeys.PASSWORD)
 
     def password_change_done(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        if passkeys.installed():
-            return HttpResponseRedirect(passkeys.PASSWORD)
-        return super().password_change_done(request, extra_context)
+        return HttpResponseRedirect(passkeys.PASSWORD)
 
     def index(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         from dashboard import views

@@ -39,11 +39,6 @@ _LOGOUT = "http://schemas.openid.net/event/backchannel-logout"
 _AWAY = "the provider of your organisation does not answer: try again, or log in another way"
 
 
-def installed() -> str:
-    """Return the display name of the identity provider, or "" if SSO is not configured."""
-    return str(settings.OIDC["NAME"]) if settings.OIDC["ISSUER"] else ""
-
-
 def begin(request: HttpRequest, redirect_uri: str) -> HttpResponse:
     """Redirect the user to the identity provider, which will send them back to `redirect_uri`.
 
