@@ -16,8 +16,8 @@ def fields() -> dict[str, str]:
 def about(**ids: str) -> Iterator[None]:
     """Add `ids` to every log line written inside the block, in addition to those of enclosing blocks.
 
-    The usual keys are request_id, node_id, tss_request_id and ceremony_id. Threads and tasks that are started
-    inside the block inherit them with the context.
+    The usual keys are request_id, node_id, tss_request_id and ceremony_id. Asyncio tasks that are started
+    inside the block inherit them, and so do threads that are given a copy of the context.
     """
     token = _fields.set({**fields(), **ids})
     try:

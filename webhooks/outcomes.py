@@ -141,8 +141,7 @@ def _mail(endpoint: WebhookEndpoint, reason: str) -> None:
     admins = Member.objects.filter(organisation=endpoint.organisation_id, role=Role.ADMIN)
     addresses = sorted({address for address in admins.values_list("user__email", flat=True) if address})
     try:
-        # Send one e-mail per recipient, so that nobody sees the other addresses and a bad address does not
-        # invalidate a shared message.
+        # Send one e-mail per recipient, so that nobody sees the other addresses.
         for address in addresses:
             send_mail("A webhook endpoint was disabled", text, None, [address])
     except OSError as error:  # The errors of smtplib are also OSErrors.
