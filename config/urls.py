@@ -10,7 +10,7 @@ from waas import signer_api
 urlpatterns = [
     # Who has not logged in is asked to on the way.
     path("", RedirectView.as_view(pattern_name="admin:inbox")),
-    path("v2/openapi.json", openapi.Document.as_view()),
+    path("v2/openapi.json", openapi.OpenApiView.as_view()),
     path("v2/events/stream", event_stream.EventStream.as_view()),
     path("v2/", include("vaults.api.urls")),
     path("v2/", include("tss.api.urls")),

@@ -1,9 +1,9 @@
 """Help text for an unsuccessful request: whether the key is safe, and what the user should do next."""
 
 from dataclasses import dataclass
-from typing import Any
 
 from tss.models import CeremonyState, State, TssRequest
+from tss.responses import Explanation
 from wire.intent import FIRST_TYPES
 
 _ENDED_UNUSED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
@@ -20,7 +20,7 @@ class Answer:
     next_step: str
 
 
-def answer(request: TssRequest, explanation: dict[str, Any]) -> Answer | None:
+def answer(request: TssRequest, explanation: Explanation) -> Answer | None:
     """Return the help for a request that ended without success, or None for any other request.
 
     `explanation` is the result of `explain` for the request.

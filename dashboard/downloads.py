@@ -2,6 +2,7 @@
 
 import json
 from base64 import b64decode
+from collections.abc import Mapping
 from typing import Any
 
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
@@ -71,7 +72,7 @@ def addresses(request: HttpRequest, viewer: Viewer, vault_id: str) -> HttpRespon
     return _file({**listing, "attested": dossier.attestation(row)}, f"{address_query.chain}.addresses.json")
 
 
-def _file(content: dict[str, Any], name: str) -> HttpResponse:
+def _file(content: Mapping[str, Any], name: str) -> HttpResponse:
     return _named(JsonResponse(content, json_dumps_params={"indent": 1, "ensure_ascii": True}), name)
 
 

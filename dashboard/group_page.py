@@ -76,5 +76,5 @@ def context(viewer: Viewer, vault: Vault, group: Group) -> dict[str, Any]:
 
 def _shares(share_set: ShareSet) -> Shares:
     report = progress(share_set)
-    values = (report[name] for name in ("erased", "worthless_after", "worthless", "not_erased"))
+    values = (report["erased"], report["worthless_after"], report["worthless"], report["not_erased"])
     return Shares(share_set.group, group_name(share_set.group), *values)

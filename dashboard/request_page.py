@@ -27,6 +27,7 @@ from tss.reading.explain import explain
 from tss.reading.timeline import timeline
 from tss.representation import readable_tallies
 from tss.requests.approvals import approvals_of
+from tss.responses import TimelineEntry
 from tss.votes import Tally, decisions_of
 from vaults.models import ApiKey
 from wire.canonical import CanonicalError
@@ -282,7 +283,7 @@ def _asked(request: TssRequest, summary: Meaning | None) -> dict[str, Any]:
     }
 
 
-def _entry(entry: dict[str, Any], names: dict[str, str]) -> dict[str, Any]:
+def _entry(entry: TimelineEntry, names: dict[str, str]) -> dict[str, Any]:
     """Return the context of one timeline entry. `names` maps node ids and audit log labels to names."""
     detail = entry.get("detail", {})
     details = [str(detail[name]) for name in ("ended", "reason") if detail.get(name)]

@@ -11,7 +11,7 @@ from desk.asking import Note, ask
 from desk.frame import page
 from desk.holders import Holders
 from desk.vaults import vault_desk
-from tss.api.transfers import AskedImport
+from tss.api.transfers import KeyImportBody
 from tss.builders import Wish
 from tss.models import RequestType, TssRequest
 from tss.services import create_request
@@ -34,7 +34,7 @@ class Pasted(Note):
     field_order: tuple[str, ...] = ("printed", "description")
 
 
-def _read(text: str, record_type: type[AskedImport] | type[Recipient], command: str) -> Any:
+def _read(text: str, record_type: type[KeyImportBody] | type[Recipient], command: str) -> Any:
     """Parse the pasted output of `command` as a `record_type`. Raises ServiceError 2006."""
     try:
         return record_type.from_json(parse_json(text.encode(), max_bytes=_MAX_BYTES), "printed")
@@ -85,7 +85,7 @@ def bring(request: HttpRequest, vault_id: str) -> HttpResponse:
     command = f"{settings.QUORATE['SIGNER_COMMAND']} import bring {vault.id} --curve secp256k1"
 
     def create(values: dict[str, Any]) -> TssRequest:
-        imported_keys = _read(values["printed"], AskedImport, command).brought()
+        imported_keys = _read(values["printed"], KeyImportBody, command).imported_keys()
         holders = Holders.chosen(values)
         group = services.create_group(
             actor=ctx.actor,

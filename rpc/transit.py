@@ -22,6 +22,7 @@ from rpc.models import Asked, RpcKey
 from runtime.threads import in_thread
 from tss.ceremonies import signatures
 from vaults.representation import addresses
+from vaults.responses import DerivedAddress
 from wire.address_list import Wanted
 from wire.batch import ED25519, RAW, Batch, Payload
 from wire.fields import WireError
@@ -77,13 +78,12 @@ def _named(request: HttpRequest, name: str) -> tuple[RpcKey, int]:
     return keys.key_of(token, vault_id, "X-Vault-Token is KEY:SECRET"), int(parts[2] or 0) if parts else 0
 
 
-def _address(key: RpcKey, index: int) -> dict[str, str]:
+def _address(key: RpcKey, index: int) -> DerivedAddress:
     try:
         listed = addresses(key.vault, Wanted(chain="sol", first=index, count=1))["addresses"]
     except WireError as error:
         raise RpcError(INVALID_PARAMS, error.message) from None
-    found: dict[str, str] = listed[0]
-    return found
+    return listed[0]
 
 
 async def _description(request: HttpRequest, key: RpcKey, index: int) -> dict[str, Any]:

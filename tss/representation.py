@@ -1,61 +1,46 @@
-"""How a request looks from outside: one shape for the API, for events and for people's screens."""
+"""Serializer that builds `tss.responses.TSSRequest`, for the API, webhook payloads and the dashboard."""
 
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from functools import cache
-from typing import Any
 
 from django.conf import settings
 from django.urls import get_script_prefix, reverse
 
 from tss.models import Decision, State, TssRequest
+from tss.responses import COMPATIBLE_STATUS, ApprovalSummary, SourceGroup, TSSRequest, VoteCount
 from tss.votes import Tally, decisions_of, tallies
 from wire.canonical import CanonicalError
 from wire.fields import WireError
 
-_ID = "ID"
+_ID_PLACEHOLDER = "ID"
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-
-# docs/api.md: the compatible status tells less than our own state does.
-COMPATIBLE_STATUS = {
-    State.AWAITING_APPROVAL: "PendingKeyHolderConfirmation",
-    State.APPROVED: "MPCProcessing",
-    State.RUNNING: "KeyGenerating",
-    State.SUCCEEDED: "Success",
-    State.FAILED: "KeyGeneratingFailed",
-    State.REJECTED: "KeyHolderConfirmationFailed",
-    State.EXPIRED: "KeyHolderConfirmationFailed",
-    State.CANCELLED: "KeyHolderConfirmationFailed",
-    State.UNSATISFIABLE: "KeyHolderConfirmationFailed",
-}
 
 
 def compatible_status(state: str) -> str:
-    """The vendor's status word for our state."""
+    """Return Cobo's status for a request state."""
     return COMPATIBLE_STATUS[State(state)]
 
 
 def milliseconds(time: datetime) -> int:
-    """Unix milliseconds, without the rounding of floats."""
+    """Return the time in Unix milliseconds, without floating-point rounding."""
     return (time - _EPOCH) // timedelta(milliseconds=1)
 
 
 def page_of(request: TssRequest) -> str:
-    """Where people read it, and vote."""
-    return str(settings.QUORATE["SITE_URL"]) + _page(get_script_prefix()).replace(_ID, request.id)
+    """Return the URL of the request's dashboard page, where people review it and vote."""
+    path = _path_template(get_script_prefix()).replace(_ID_PLACEHOLDER, request.id)
+    return str(settings.QUORATE["SITE_URL"]) + path
 
 
 @cache
-def _page(prefix: str) -> str:
-    """The path with `_ID` in it: Django looks through all paths each time."""
-    return reverse("admin:request", args=[_ID])
+def _path_template(prefix: str) -> str:
+    """Return the page's path with a placeholder for the id. It is cached because `reverse` is slow."""
+    return reverse("admin:request", args=[_ID_PLACEHOLDER])
 
 
-def represent(request: TssRequest) -> dict[str, Any]:
-    """The compatible TSSRequest and our extra fields.
-
-    Reads `approvals` and `voters`, which a list prefetches (tss.selectors).
-    """
+def represent(request: TssRequest) -> TSSRequest:
+    """Serialize a request. Prefetch `approvals` and `voters` for a list, as `tss.selectors` does."""
     return {
         "tss_request_id": request.id,
         "source_key_share_holder_group": _source(request),
@@ -80,7 +65,7 @@ def represent(request: TssRequest) -> dict[str, Any]:
     }
 
 
-def _source(request: TssRequest) -> dict[str, Any] | None:
+def _source(request: TssRequest) -> SourceGroup | None:
     if request.source_group_id is None:
         return None
     return {
@@ -89,9 +74,9 @@ def _source(request: TssRequest) -> dict[str, Any] | None:
     }
 
 
-def _approvals(request: TssRequest) -> dict[str, Any]:
+def _approvals(request: TssRequest) -> ApprovalSummary:
     decisions = decisions_of(request)
-    received = sorted(node_id for node_id, each in decisions.items() if each == Decision.APPROVE)
+    received = sorted(node_id for node_id, decision in decisions.items() if decision == Decision.APPROVE)
     return {
         "needed": request.approvals_needed,
         "received": len(received),
@@ -100,7 +85,7 @@ def _approvals(request: TssRequest) -> dict[str, Any]:
     }
 
 
-def _vote(tally: Tally) -> dict[str, Any]:
+def _vote(tally: Tally) -> VoteCount:
     return {
         "side": tally.vote.side,
         "needed": tally.vote.needed,
@@ -111,8 +96,10 @@ def _vote(tally: Tally) -> dict[str, Any]:
 
 
 def readable_tallies(request: TssRequest, decisions: Mapping[str, str] | None = None) -> tuple[Tally, ...]:
-    """The tallies (tss.votes); none where somebody spoilt the documents: the request must be able to end
-    all the same."""
+    """Return the vote tallies, or none if the stored documents are corrupt.
+
+    A request with corrupt documents must still be able to end, and ending it serializes it.
+    """
     try:
         return tallies(request, decisions)
     except (CanonicalError, WireError):

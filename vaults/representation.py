@@ -1,24 +1,23 @@
-"""How projects, vaults, groups and holders look from outside: one shape for the API and for events."""
+"""Serializers that build `vaults.responses` from models, for API responses and webhook payloads."""
 
 from datetime import datetime
-from typing import Any
+from typing import cast
 
 from django.conf import settings
 from django.utils import timezone
 
 from mpc.xpub import ExtendedPublicKey
-from vaults import policies
+from vaults import policies, responses
 from vaults.models import ApiKey, Group, GroupStatus, Holder, HolderStatus, Node, NodeKind, Project, Vault
 from wire.address_list import Wanted, address_list
 
 
 def milliseconds(time: datetime) -> int:
-    """Unix milliseconds."""
+    """Return the time in Unix milliseconds."""
     return int(time.timestamp() * 1000)
 
 
-def project(row: Project) -> dict[str, Any]:
-    """MPCProject."""
+def project(row: Project) -> responses.Project:
     return {
         "project_id": str(row.id),
         "org_id": str(row.organisation_id),
@@ -29,8 +28,8 @@ def project(row: Project) -> dict[str, Any]:
     }
 
 
-def vault(row: Vault) -> dict[str, Any]:
-    """MPCVault; reads `root_keys`, which a list prefetches."""
+def vault(row: Vault) -> responses.Vault:
+    """Serialize a vault. Prefetch `root_keys` for a list."""
     keys = sorted(row.root_keys.all(), key=lambda key: key.curve, reverse=True)
     return {
         "vault_id": str(row.id),
@@ -39,27 +38,29 @@ def vault(row: Vault) -> dict[str, Any]:
         "type": row.type,
         "root_pubkeys": [{"root_pubkey": key.root_extended_public_key, "curve": key.curve} for key in keys],
         "created_timestamp": milliseconds(row.created_at),
-        # R19: of the root, and so of every key below it.
         "exported_timestamp": milliseconds(exported) if (exported := exported_at(row)) else None,
     }
 
 
-def addresses(row: Vault, wanted: Wanted) -> dict[str, Any]:
-    """Where the vault is paid; a claim, as its root keys are (R3). Raises WireError."""
+def addresses(row: Vault, wanted: Wanted) -> responses.AddressList:
+    """Derive the vault's addresses. Like its root keys, they are only the coordinator's claim (R3).
+
+    Raises WireError.
+    """
     keys = row.root_keys.all()
-    return address_list(
-        [ExtendedPublicKey.parse(key.root_extended_public_key, key.curve.lower()) for key in keys], wanted
-    )
+    roots = [ExtendedPublicKey.parse(key.root_extended_public_key, key.curve.lower()) for key in keys]
+    # Nodes print the same list, so `wire` builds it, and `wire` cannot import the response type.
+    return cast(responses.AddressList, address_list(roots, wanted))
 
 
 def exported_at(row: Vault) -> datetime | None:
-    """When the vault's private keys were first given to somebody; reads `root_keys`."""
+    """Return when the vault's private keys were first exported. Reads `root_keys`."""
     return min((key.exported_at for key in row.root_keys.all() if key.exported_at), default=None)
 
 
-def group(row: Group) -> dict[str, Any]:
-    """KeyShareHolderGroup; reads `holders` with their nodes and `key_share_groups`."""
-    shape = {
+def group(row: Group) -> responses.KeyShareHolderGroup:
+    """Serialize a group. Prefetch `holders` with their nodes, and `key_share_groups`, for a list."""
+    result: responses.KeyShareHolderGroup = {
         "key_share_holder_group_id": str(row.id),
         "type": row.type,
         "key_share_holders": [holder(member) for member in sorted(row.holders.all(), key=lambda h: h.index)],
@@ -75,7 +76,7 @@ def group(row: Group) -> dict[str, Any]:
         "next_refresh_timestamp": milliseconds(row.next_refresh_at) if row.next_refresh_at else None,
     }
     if row.status != GroupStatus.NEW:
-        shape["tss_key_share_groups"] = [
+        result["tss_key_share_groups"] = [
             {
                 "tss_key_share_group_id": shares.id,
                 "curve": shares.curve,
@@ -83,11 +84,10 @@ def group(row: Group) -> dict[str, Any]:
             }
             for shares in sorted(row.key_share_groups.all(), key=lambda s: s.curve, reverse=True)
         ]
-    return shape
+    return result
 
 
-def holder(row: Holder) -> dict[str, Any]:
-    """KeyShareHolder, a member of a group."""
+def holder(row: Holder) -> responses.KeyShareHolder:
     return {
         "name": row.name,
         "tss_node_id": row.node_id,
@@ -99,8 +99,8 @@ def holder(row: Holder) -> dict[str, Any]:
     }
 
 
-def membership(row: Holder) -> dict[str, Any]:
-    """A group that a replaced node is also in (R28), and what that means; reads its group and vault."""
+def membership(row: Holder) -> responses.GroupMembership:
+    """Serialize a replaced node's membership in another group (R28). Reads the group and its vault."""
     if row.group.retired_at is not None:
         advice = "the group is retired, but retiring it erased no share: the node may still hold one"
     elif row.replacement_id is None:
@@ -120,8 +120,8 @@ def membership(row: Holder) -> dict[str, Any]:
     }
 
 
-def policy(row: Vault) -> dict[str, Any]:
-    """The vault's policy: the document, the canonical text that nodes hash, and its hash (R12)."""
+def policy(row: Vault) -> responses.Policy:
+    """Serialize the vault's current policy (R12)."""
     document = policies.current(row)
     return {
         "vault_id": str(row.id),
@@ -131,8 +131,8 @@ def policy(row: Vault) -> dict[str, Any]:
     }
 
 
-def service_holder(node: Node) -> dict[str, Any]:
-    """KeyShareHolder of the service's own signer, which any group may name."""
+def service_holder(node: Node) -> responses.KeyShareHolder:
+    """Serialize a service signer, which any group may use as a holder."""
     return {
         "name": node.name,
         "tss_node_id": node.tss_node_id,
@@ -145,18 +145,17 @@ def service_holder(node: Node) -> dict[str, Any]:
 
 
 def holder_type(node: Node) -> str:
-    """Cobo for the service's own signer, API for any other node."""
+    """Return "Cobo" for a service signer and "API" for any other node."""
     return "Cobo" if node.kind == NodeKind.SERVICE else "API"
 
 
 def online(node: Node) -> bool:
-    """Whether the node called within the last NODE_ONLINE_S seconds."""
+    """Return whether the node has contacted the coordinator in the last NODE_ONLINE_S seconds."""
     seen = node.last_seen_at
     return seen is not None and (timezone.now() - seen).total_seconds() <= settings.QUORATE["NODE_ONLINE_S"]
 
 
-def api_key(row: ApiKey) -> dict[str, Any]:
-    """What get_api_key_info shows. `scopes` is ours: the vendor's role scopes have no meaning here."""
+def api_key(row: ApiKey) -> responses.ApiKey:
     return {
         "name": row.name,
         "curve_type": row.curve,

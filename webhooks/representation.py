@@ -1,14 +1,12 @@
-"""How endpoints, events and attempts look from outside: one shape for the API and for what is delivered."""
-
-from typing import Any
+"""Serializers that build `webhooks.responses` from models, for API responses and deliveries."""
 
 from vaults.representation import milliseconds
+from webhooks import responses
 from webhooks.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
 from webhooks.schedule import MAX_TRIES
 
 
-def endpoint(row: WebhookEndpoint) -> dict[str, Any]:
-    """WebhookEndpoint and our extra fields."""
+def endpoint(row: WebhookEndpoint) -> responses.WebhookEndpoint:
     return {
         "endpoint_id": str(row.pk),
         "url": row.url,
@@ -25,8 +23,8 @@ def endpoint(row: WebhookEndpoint) -> dict[str, Any]:
     }
 
 
-def facts(event: OutboxEvent) -> dict[str, Any]:
-    """What is said of an event wherever it is told: in deliveries, in lists and in the live stream."""
+def facts(event: OutboxEvent) -> responses.EventFields:
+    """Return the fields that an event has in deliveries, in lists and in the event stream."""
     version = event.resource_version
     return {
         "event_id": str(event.event_id),
@@ -34,27 +32,27 @@ def facts(event: OutboxEvent) -> dict[str, Any]:
         "type": event.type,
         "data": event.data,
         "sequence": event.sequence,
-        # Without a version of its own the object's is the number of its newest event, which rises as well.
+        # An object without its own version uses the event's sequence number, which also increases.
         "resource_version": event.sequence if version is None else version,
     }
 
 
-def payload(event: OutboxEvent, url: str) -> dict[str, Any]:
-    """The WebhookEvent as it is delivered: the same at every attempt."""
+def payload(event: OutboxEvent, url: str) -> responses.WebhookPayload:
+    """Return the body of a delivery, which is the same in every attempt."""
     return {**facts(event), "url": url}
 
 
-def event(row: Delivery) -> dict[str, Any]:
-    """WebhookEvent with where its delivery stands; reads `event` and `endpoint`."""
-    shape = payload(row.event, row.endpoint.url) | {"status": row.status}
+def event(row: Delivery) -> responses.WebhookEvent:
+    """Serialize an event with the status of its delivery. Reads `event` and `endpoint`."""
+    retry: responses.RetrySchedule = {}
     if row.status == DeliveryStatus.RETRYING and row.next_attempt_at is not None:
-        shape["next_retry_timestamp"] = milliseconds(row.next_attempt_at)
-        shape["retries_left"] = MAX_TRIES - row.tries
-    return shape
+        retry["next_retry_timestamp"] = milliseconds(row.next_attempt_at)
+        retry["retries_left"] = MAX_TRIES - row.tries
+    return {**payload(row.event, row.endpoint.url), "status": row.status, **retry}
 
 
-def attempt(row: Attempt) -> dict[str, Any]:
-    """WebhookEventLog; reads `delivery` with its event and endpoint."""
+def attempt(row: Attempt) -> responses.WebhookAttempt:
+    """Serialize a delivery attempt. Reads `delivery` with its event and endpoint."""
     return {
         "id": str(row.pk),
         "created_timestamp": milliseconds(row.created_at),

@@ -1,14 +1,15 @@
-"""GET /v2/openapi.json: the OpenAPI 3.1 document, from the URL map and from what each view says of itself.
+"""The OpenAPI 3.1 document at /v2/openapi.json, built from the URL patterns and each view's operations.
 
-A path that a view forgot to describe is there all the same, with its method, scope and errors.
+msgspec derives the response schemas from the views' return types. Request schemas are written by hand.
 """
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import Any
 
+import msgspec
 from django.core.handlers.asgi import ASGIRequest
 from django.http import HttpResponse
 from django.urls import URLPattern, URLResolver, get_resolver
@@ -23,64 +24,74 @@ from vaults.api.async_view import AsyncView
 from vaults.api.authentication import KEY_HEADER, NONCE_HEADER, SIGNATURE_HEADER
 from vaults.api.base import STATUS
 from vaults.api.errors import Answer
-from vaults.api.operations import Operation, Schema, ref
+from vaults.api.operations import Operation, Parameter, Schema, ref
 from vaults.api.replay import IDEMPOTENCY_HEADER
 from vaults.errors import STATUS as ERROR_STATUS
 from vaults.errors import ErrorCode
+from vaults.responses import Error
 
 _PREFIX = "v2/"
-_PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>")
+_PATH_PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>")
 _JSON = "application/json"
 _SECURITY = {"ApiKey": KEY_HEADER, "Nonce": NONCE_HEADER, "Signature": SIGNATURE_HEADER}
-_SIGNING = """Every call is signed with the caller's own key, over its exact bytes:
+_IDEMPOTENCY_KEY: Schema = {"type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[ -~]+$"}
+_INTRODUCTION = """Every request is signed with the client's own API key, over its exact bytes:
 
 `signature = sign(SHA-256(SHA-256(METHOD "|" path "|" nonce "|" query "|" body)))`
 
-Every answer under /v2 is signed with the site's key, errors and 304 included:
+Every response under /v2 is signed with the coordinator's key, including errors and 304:
 
 `BIZ-RESP-SIGNATURE = hex(Ed25519(SHA-256(SHA-256(body "|" BIZ-TIMESTAMP))))`
 
-Each GET of a path that is signed also answers HEAD, but the event stream. docs/api.md says the rest."""
+Every authenticated GET endpoint except the event stream also supports HEAD. See docs/api.md for more."""
 
 
-class Document(AsyncView):
-    """The document itself; anybody may read it."""
+class OpenApiView(AsyncView):
+    """The OpenAPI document, which needs no API key."""
 
     public = True
 
-    @Operation(None, "This document", "About", answer={"type": "object"})
+    @Operation(None, "Get this document", "About", response=dict[str, Any])
     async def get(self, request: ASGIRequest, **ids: str) -> HttpResponse:
-        return etags.conditional(request, Answer(200, encoded()))
+        return etags.conditional(request, Answer(200, encoded_document()))
 
 
 @cache
-def encoded() -> bytes:
-    """The document as it goes out."""
+def encoded_document() -> bytes:
+    """Return the document as JSON bytes."""
     return json.dumps(document(), ensure_ascii=False, separators=(",", ":")).encode()
 
 
 def document() -> dict[str, Any]:
-    """The document of all paths under /v2."""
+    """Build the document for all paths under /v2."""
+    views = dict(_api_views())
+    response_schemas, components = _derive_schemas(views.values())
     paths: dict[str, dict[str, Any]] = {}
-    for path, view in sorted(views(), key=lambda each: each[0]):
-        names = _PARAMETER.findall(path)
-        paths[_PARAMETER.sub(r"{\1}", path)] = {
+    for path, view in sorted(views.items()):
+        names = _PATH_PARAMETER.findall(path)
+        paths[_PATH_PARAMETER.sub(r"{\1}", path)] = {
             **({"parameters": [_path_parameter(name) for name in names]} if names else {}),
-            **{method.lower(): _operation(path, method, view) for method in methods(view)},
+            **{
+                method.lower(): _operation(path, method, view, response_schemas)
+                for method in sorted(view.operations)
+            },
         }
     return {
         "openapi": "3.1.0",
-        "info": {"title": "Quorate", "version": product.VERSION, "description": _SIGNING},
+        "info": {"title": "Quorate", "version": product.VERSION, "description": _INTRODUCTION},
         "servers": [{"url": "/"}],
         "paths": paths,
         "components": {
             "schemas": {
-                **vaults.api.schemas.SCHEMAS,
-                **tss.api.schemas.SCHEMAS,
-                **webhooks.api.schemas.SCHEMAS,
+                **components,
+                **vaults.api.schemas.REQUEST_BODIES,
+                **tss.api.schemas.REQUEST_BODIES,
+                **webhooks.api.schemas.REQUEST_BODIES,
             },
-            "responses": {str(status): _error(status, codes) for status, codes in _error_codes().items()},
-            "headers": _headers(),
+            "responses": {
+                str(status): _error_response(status, codes) for status, codes in _error_codes().items()
+            },
+            "headers": _response_headers(),
             "securitySchemes": {
                 name: {"type": "apiKey", "in": "header", "name": header} for name, header in _SECURITY.items()
             },
@@ -88,88 +99,111 @@ def document() -> dict[str, Any]:
     }
 
 
-def views() -> Iterator[tuple[str, Any]]:
-    """(path, view class) of all there is under /v2."""
-    for path, entry in _patterns(get_resolver(), ""):
+def _derive_schemas(views: Iterable[Any]) -> tuple[dict[Any, Schema], dict[str, Schema]]:
+    """Return the schema of each response type, and the named components that those schemas refer to."""
+    types = [Error, *(op.response for view in views for op in view.operations.values() if not op.stream)]
+    schemas, components = msgspec.json.schema_components(types, ref_template=ref("{name}")["$ref"])
+    for component in components.values():
+        # A response has no undeclared fields, which a TypedDict cannot express in Python 3.11.
+        component["additionalProperties"] = False
+    # msgspec makes components only of classes. A list with a title becomes a component too.
+    components |= {schema["title"]: schema for schema in schemas if "title" in schema}
+    references = (ref(schema["title"]) if "title" in schema else schema for schema in schemas)
+    return dict(zip(types, references, strict=True)), components
+
+
+def _api_views() -> Iterator[tuple[str, Any]]:
+    """Yield the path and the view class of every route under /v2."""
+    for path, entry in _url_patterns(get_resolver(), ""):
         view = getattr(entry.callback, "view_class", None) or getattr(entry.callback, "cls", None)
         if path.startswith(_PREFIX):
             if view is None:
-                raise TypeError(f"{path}: only classes of views can be described")
+                raise TypeError(f"{path}: only class-based views can be documented")
             yield f"/{path}", view
 
 
-def methods(view: Any) -> list[str]:
-    """The methods that the view answers and the document shows."""
-    return sorted(view.operations)
-
-
-def _patterns(resolver: URLResolver, prefix: str) -> Iterator[tuple[str, URLPattern]]:
+def _url_patterns(resolver: URLResolver, prefix: str) -> Iterator[tuple[str, URLPattern]]:
     for entry in resolver.url_patterns:
         path = prefix + str(entry.pattern)
         if isinstance(entry, URLResolver):
-            yield from _patterns(entry, path)
+            yield from _url_patterns(entry, path)
         else:
             yield path, entry
 
 
-def _operation(path: str, method: str, view: Any) -> dict[str, Any]:
-    described: Operation = view.operations[method]
-    scope, public = described.scope, getattr(view, "public", False)
+def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Schema]) -> dict[str, Any]:
+    operation: Operation = view.operations[method]
+    scope, public = operation.scope, getattr(view, "public", False)
     status = STATUS[method]
-    parameters = [_query_parameter(parameter) for parameter in described.query]
-    shown: dict[str, Any] = {
-        "operationId": _name(path, method),
-        "summary": described.summary,
-        "tags": [described.tag],
+    parameters = [_query_parameter(parameter) for parameter in operation.query]
+    result: dict[str, Any] = {
+        "operationId": _operation_id(path, method),
+        "summary": operation.summary,
+        "tags": [operation.tag],
     }
-    notes = [described.description, f"Scope: `{scope}`." if scope else "", _any_key(scope, public)]
+    notes = [
+        operation.description,
+        f"Scope: `{scope}`." if scope else "",
+        _authentication_note(scope, public),
+    ]
     if description := " ".join(filter(None, notes)):
-        shown["description"] = description
-    responses: dict[str, Any] = {str(status): _answer(method, described)}
-    if method == "GET" and not described.stream:
-        parameters.append(_header("If-None-Match", "The ETag of an answer that the caller still has"))
-        responses["304"] = {"description": "The caller's answer still holds", "headers": _header_refs("ETag")}
-    if described.stream:
-        parameters.append(_header("Last-Event-ID", "The number of the last event that arrived"))
-    if described.waits:
-        parameters.append(_header(patience.HEADER, f"`wait=20`: wait up to 20 s, until {described.waits}"))
+        result["description"] = description
+    responses: dict[str, Any] = {str(status): _success_response(method, operation, response_schemas)}
+    if method == "GET" and not operation.stream:
+        parameters.append(
+            _header_parameter("If-None-Match", "The ETag of a response that the client has cached")
+        )
+        responses["304"] = {
+            "description": "The cached response is still valid",
+            "headers": _header_refs("ETag"),
+        }
+    if operation.stream:
+        parameters.append(
+            _header_parameter("Last-Event-ID", "The sequence number of the last event received")
+        )
+    if operation.waits_until:
+        parameters.append(
+            _header_parameter(patience.HEADER, f"`wait=20`: wait up to 20 s, until {operation.waits_until}")
+        )
     if method in ("POST", "PUT"):
         parameters.append(
-            {**_header(IDEMPOTENCY_HEADER, "Names the call, whatever its signature"), "schema": _PRINTABLE}
+            {
+                **_header_parameter(
+                    IDEMPOTENCY_HEADER, "Identifies the request across retries with new signatures"
+                ),
+                "schema": _IDEMPOTENCY_KEY,
+            }
         )
-    if described.body is not None:
-        shown["requestBody"] = {
-            "required": described.body_required,
-            "content": {_JSON: {"schema": described.body}},
+    if operation.body is not None:
+        result["requestBody"] = {
+            "required": operation.body_required,
+            "content": {_JSON: {"schema": operation.body}},
         }
     if parameters:
-        shown["parameters"] = parameters
-    for error in _errors(path, method, described, scope=scope, public=public):
+        result["parameters"] = parameters
+    for error in _error_statuses(path, method, operation, scope=scope, public=public):
         responses[str(error)] = {"$ref": f"#/components/responses/{error}"}
-    shown["responses"] = responses
-    shown["security"] = [] if public else [{name: [] for name in _SECURITY}]
-    return shown
+    result["responses"] = responses
+    result["security"] = [] if public else [{name: [] for name in _SECURITY}]
+    return result
 
 
-_PRINTABLE: Schema = {"type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[ -~]+$"}
-
-
-def _any_key(scope: str | None, public: bool) -> str:
+def _authentication_note(scope: str | None, public: bool) -> str:
     if public:
-        return "Anybody may call it."
-    return "" if scope else "Any key may call it."
+        return "No API key is required."
+    return "" if scope else "Any API key may be used."
 
 
-def _errors(
-    path: str, method: str, described: Operation, *, scope: str | None, public: bool
+def _error_statuses(
+    path: str, method: str, operation: Operation, *, scope: str | None, public: bool
 ) -> Iterator[int]:
-    # 400 also for a Host that is not the site's.
+    # Any path responds with 400 to an invalid Host header.
     yield 400
     if not public:
         yield 401
         if scope:
             yield 403
-        if described.names or "<" in path:
+        if operation.references_objects or "<" in path:
             yield 404
         if method in ("POST", "PUT"):
             yield 422
@@ -177,18 +211,18 @@ def _errors(
     yield 500
 
 
-def _answer(method: str, described: Operation) -> dict[str, Any]:
-    if described.stream:
+def _success_response(method: str, operation: Operation, schemas: dict[Any, Schema]) -> dict[str, Any]:
+    if operation.stream:
         return {
-            "description": "A stream of events, each signed by itself (docs/api.md)",
+            "description": "A stream of individually signed events (docs/api.md)",
             "content": {"text/event-stream": {"schema": {"type": "string"}}},
         }
     return {
-        "description": "The answer" if method == "GET" else "Done",
+        "description": "Success",
         "headers": _header_refs(
             "BIZ-TIMESTAMP", "BIZ-RESP-SIGNATURE", *(["ETag"] if method == "GET" else [])
         ),
-        "content": {_JSON: {"schema": described.answer if described.answer is not None else {}}},
+        "content": {_JSON: {"schema": schemas[operation.response]}},
     }
 
 
@@ -199,7 +233,7 @@ def _error_codes() -> dict[int, list[ErrorCode]]:
     return codes
 
 
-def _error(status: int, codes: list[ErrorCode]) -> dict[str, Any]:
+def _error_response(status: int, codes: list[ErrorCode]) -> dict[str, Any]:
     names = ", ".join(f"{int(code)} {code.name.lower().replace('_', ' ')}" for code in codes)
     headers = ["BIZ-TIMESTAMP", "BIZ-RESP-SIGNATURE", *(["Retry-After"] if status == 429 else [])]
     return {
@@ -209,21 +243,21 @@ def _error(status: int, codes: list[ErrorCode]) -> dict[str, Any]:
     }
 
 
-def _headers() -> dict[str, Any]:
-    texts = {
+def _response_headers() -> dict[str, Any]:
+    descriptions = {
         "BIZ-TIMESTAMP": "Unix milliseconds",
-        "BIZ-RESP-SIGNATURE": "The site's Ed25519 signature of the answer, hex",
-        "ETag": "Names this answer; for If-None-Match",
+        "BIZ-RESP-SIGNATURE": "The coordinator's Ed25519 signature of the response, in hex",
+        "ETag": "Identifies this response, for If-None-Match",
         "Retry-After": "Seconds to wait",
     }
-    return {name: {"description": text, "schema": {"type": "string"}} for name, text in texts.items()}
+    return {name: {"description": text, "schema": {"type": "string"}} for name, text in descriptions.items()}
 
 
 def _header_refs(*names: str) -> dict[str, Any]:
     return {name: {"$ref": f"#/components/headers/{name}"} for name in names}
 
 
-def _header(name: str, description: str) -> dict[str, Any]:
+def _header_parameter(name: str, description: str) -> dict[str, Any]:
     return {"name": name, "in": "header", "description": description, "schema": {"type": "string"}}
 
 
@@ -232,7 +266,7 @@ def _path_parameter(name: str) -> dict[str, Any]:
     return {"name": name, "in": "path", "required": True, "schema": schema}
 
 
-def _query_parameter(parameter: Any) -> dict[str, Any]:
+def _query_parameter(parameter: Parameter) -> dict[str, Any]:
     return {
         "name": parameter.name,
         "in": "query",
@@ -242,6 +276,8 @@ def _query_parameter(parameter: Any) -> dict[str, Any]:
     }
 
 
-def _name(path: str, method: str) -> str:
-    """A name for generated clients: get_requests_tss_request_id_explain."""
-    return "_".join([method.lower(), *re.findall(r"\w+", _PARAMETER.sub(r"\1", path).removeprefix("/v2"))])
+def _operation_id(path: str, method: str) -> str:
+    """Return the name that generated clients use, such as get_requests_tss_request_id_explain."""
+    return "_".join(
+        [method.lower(), *re.findall(r"\w+", _PATH_PARAMETER.sub(r"\1", path).removeprefix("/v2"))]
+    )

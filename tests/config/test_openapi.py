@@ -1,5 +1,8 @@
-"""The OpenAPI document says all there is, and is what a browser can show. What it says of answers is checked
-wherever a test gets one (tests/vaults/conformance.py); what it takes, by tests/config/test_fuzz.py."""
+"""The OpenAPI document is complete, and a browser can display it.
+
+Every response that a test receives is validated against it (tests/vaults/conformance.py), and
+tests/config/test_fuzz.py generates requests from it.
+"""
 
 import json
 import re
@@ -13,11 +16,12 @@ from django.urls import get_resolver
 
 from config.views import openapi
 from tests.vaults.client import Reply, SignedCall, send
+from tests.vaults.conformance import conforms
 from tests.vaults.test_tenants import patterns, routes
 from vaults.api.base import ApiView, Call
 from vaults.api.operations import Operation
 
-# The site's answers are signed with a key that may come from the database.
+# Responses are signed with a key that may come from the database.
 pytestmark = pytest.mark.django_db(transaction=True)
 
 
@@ -25,17 +29,17 @@ def get(path: str, **headers: str) -> Reply:
     return send(SignedCall("GET", path, "", b"", headers))
 
 
-def shown(path: str) -> str:
+def path_template(path: str) -> str:
     return re.sub(r"<(?:\w+:)?(\w+)>", r"{\1}", f"/{path}")
 
 
 def test_no_path_is_missing() -> None:
-    """From the URL map by another way than the document's own."""
+    """The test reads the URL patterns independently of the code that builds the document."""
     paths = openapi.document()["paths"]
-    there = {shown(path) for path, _ in patterns(get_resolver()) if path.startswith("v2/")}
-    assert there == set(paths)
+    routed = {path_template(path) for path, _ in patterns(get_resolver()) if path.startswith("v2/")}
+    assert routed == set(paths)
     for method, path in routes():
-        assert method.lower() in paths[shown(f"v2{path}")], (method, path)
+        assert method.lower() in paths[path_template(f"v2{path}")], (method, path)
 
 
 def test_every_operation_says_what_it_takes_and_answers() -> None:
@@ -44,9 +48,9 @@ def test_every_operation_says_what_it_takes_and_answers() -> None:
         for method in set(item) - {"parameters"}:
             operation = item[method]
             names.add(operation["operationId"])
-            good = next(each for status, each in operation["responses"].items() if status.startswith("2"))
-            [content] = good["content"].values()
-            assert content["schema"], f"{method} {path}: say in its Operation what it answers"
+            success = next(each for status, each in operation["responses"].items() if status.startswith("2"))
+            [content] = success["content"].values()
+            assert content["schema"], f"{method} {path}: annotate the method with its response type"
             assert operation["summary"]
             assert "security" in operation
             assert {"400", "500"} <= set(operation["responses"])
@@ -63,7 +67,7 @@ def test_a_method_that_says_nothing_is_not_answered() -> None:
             raise NotImplementedError
 
     class Described(Undescribed):
-        @Operation("webhook.edit", "Say more", answer={})
+        @Operation("webhook.edit", "Say more")
         def answer_post(self, call: Call, **ids: str) -> Any:
             raise NotImplementedError
 
@@ -89,6 +93,32 @@ def test_the_document_is_whole() -> None:
         assert jsonschema_rs.meta.is_valid(schema), name
     unused = set(document["components"]["schemas"]) - {each.split("/")[-1] for each in references(document)}
     assert not unused
+
+
+# Generated clients name their classes after the components, so renaming a response type would break them.
+RELEASED_RESPONSES = """
+    AddressList ApiKey Approvals Error Evidence Explanation ExportPackage GroupBackups IntentDossier
+    KeyShareHolder KeyShareHolderGroup MadeKeyShareHolderGroup Policy Project Receipt RequestPage Signature
+    Signed TSSRequest Timeline Vault WebhookAttempt WebhookDefinitions WebhookEndpoint WebhookEvent
+    WebhookPayload WebhookSecret
+"""
+
+
+def test_released_component_names_stay() -> None:
+    assert set(RELEASED_RESPONSES.split()) <= set(openapi.document()["components"]["schemas"])
+
+
+def test_a_response_that_differs_from_its_type_fails_the_conformance_check() -> None:
+    def check(body: dict[str, Any]) -> None:
+        headers = dict.fromkeys(("biz-timestamp", "biz-resp-signature", "etag"), "")
+        headers["content-type"] = "application/json"
+        conforms("GET", "/v2/developers/callback_messages", 200, headers, json.dumps(body).encode())
+
+    cursors = {"before": "", "after": ""}
+    check({"data": [], "pagination": cursors | {"total_count": 0}})
+    for pagination in (cursors, cursors | {"total_count": None}, cursors | {"total_count": 0, "extra": 0}):
+        with pytest.raises(jsonschema_rs.ValidationError):
+            check({"data": [], "pagination": pagination})
 
 
 def test_anybody_may_read_it_and_its_answer_is_signed() -> None:

@@ -1,57 +1,57 @@
-"""The addresses of a vault; for payers with the signatures by which they can do without this site."""
-
-from typing import Any
+"""API view for a vault's addresses, optionally with signatures that let a payer verify them offline."""
 
 from mpc.xpub import HARDENED
 from tss.reading.dossier import attestation
 from vaults import representation
 from vaults.api.base import ApiView, Call
-from vaults.api.operations import TEXT, Operation, Parameter, choice, ref
-from vaults.api.views import vault_of
+from vaults.api.operations import TEXT, Operation, Parameter, choice
+from vaults.api.views import require_vault
 from vaults.errors import invalid, missing
+from vaults.responses import AddressList
 from wire.address_list import COSMOS_PREFIX, DEFAULT_COUNT, KINDS, MAX_COUNT, Wanted
 from wire.fields import WireError
 
 
-class Addresses(ApiView):
-    """Where a vault is paid."""
-
+class AddressListView(ApiView):
     @Operation(
         "mpc_vault.read",
-        "Addresses of a vault",
+        "List a vault's addresses",
         "Vaults",
         (
-            Parameter("chain", choice(*KINDS), "Of this chain", required=True),
+            Parameter("chain", choice(*KINDS), "The chain", required=True),
             Parameter(
                 "type",
                 choice(*dict.fromkeys(type for kinds in KINDS.values() for type in kinds)),
-                "On Bitcoin the kind of script (default p2wpkh), elsewhere the scheme that signs",
+                "The script type on Bitcoin (default p2wpkh), the signature scheme on other chains",
             ),
-            Parameter("path", TEXT, "Below this path instead of the chain's usual one, like m/0"),
-            Parameter("prefix", TEXT, f"Of another chain than {COSMOS_PREFIX} with the same kind of address"),
-            Parameter("from", {"type": "integer", "minimum": 0, "maximum": HARDENED - 1}, "The first number"),
+            Parameter("path", TEXT, "The parent path, such as m/0, instead of the chain's default"),
+            Parameter(
+                "prefix", TEXT, f"The prefix of a chain whose addresses are like those of {COSMOS_PREFIX}"
+            ),
+            Parameter("from", {"type": "integer", "minimum": 0, "maximum": HARDENED - 1}, "The first index"),
             Parameter(
                 "count",
                 {"type": "integer", "minimum": 1, "maximum": MAX_COUNT, "default": DEFAULT_COUNT},
-                "How many",
+                "The number of addresses",
             ),
-            Parameter("attest", choice("0", "1"), "1: with what holders' nodes signed, for payers"),
+            Parameter(
+                "attest", choice("0", "1"), "1 adds what the holders' nodes signed, for payers to verify"
+            ),
         ),
-        answer=ref("AddressList"),
     )
-    def answer_get(self, call: Call, **ids: str) -> Any:
-        vault = vault_of(call, ids["vault_id"])
+    def answer_get(self, call: Call, **ids: str) -> AddressList:
+        vault = require_vault(call, ids["vault_id"])
         if not call.query("chain"):
             raise missing("chain")
         try:
-            wanted = Wanted(
+            query = Wanted(
                 **{name: call.query(name) for name in ("chain", "type", "path", "prefix")},
                 first=call.number("from", high=HARDENED - 1, default=0),
                 count=call.number("count", low=1, high=MAX_COUNT, default=DEFAULT_COUNT),
             )
-            found = representation.addresses(vault, wanted)
+            result = representation.addresses(vault, query)
         except WireError as error:
             raise invalid(error.field, error.message) from None
-        return (
-            {**found, "attested": attestation(vault)} if call.number("attest", high=1, default=0) else found
-        )
+        if call.number("attest", high=1, default=0):
+            result["attested"] = attestation(vault)
+        return result

@@ -1,4 +1,4 @@
-"""Whose private keys come in: `import` of a new request, as `import bring` prints it."""
+"""Parser for the `import` field of a new request, in the format that `import bring` prints."""
 
 from dataclasses import dataclass
 from typing import Annotated
@@ -11,8 +11,8 @@ from wire.transfer import Importer
 
 
 @dataclass(frozen=True)
-class AskedImport(Importer):
-    """keys: the public ones that the private keys belong to."""
+class KeyImportBody(Importer):
+    """The importing node, and the public keys of the private keys that it imports."""
 
     keys: Annotated[tuple[ExpectedKey, ...], several(ExpectedKey, len(CURVES))]
 
@@ -21,5 +21,5 @@ class AskedImport(Importer):
         if not given or given != [name for name in CURVES if name in given]:
             raise WireError(fields.path("keys"), f"must be of some of {', '.join(CURVES)}, in that order")
 
-    def brought(self) -> Brought:
+    def imported_keys(self) -> Brought:
         return Brought(Importer(self.node_id), self.keys)

@@ -1,15 +1,14 @@
 """What is left of old shares after a success, as their holders have signed it (R26, R28)."""
 
-from typing import Any
-
 from tss.documents import intent_of, manifest_of
 from tss.models import RequestType, SetStatement, ShareSet, State, TssRequest
+from tss.responses import ErasureProgress, NodeMembership
 from vaults.representation import membership
 from vaults.selectors import memberships_elsewhere
 from wire.set_statement import ERASED
 
 
-def erasures(request: TssRequest) -> list[dict[str, Any]]:
+def erasures(request: TssRequest) -> list[ErasureProgress]:
     """Of each set that the request retires: how many members say that they have erased their shares.
 
     The set is worthless once n - t + 1 have.
@@ -22,7 +21,7 @@ def erasures(request: TssRequest) -> list[dict[str, Any]]:
     return [progress(share_set) for share_set in sets.order_by("pk")]
 
 
-def also_holds(request: TssRequest) -> list[dict[str, Any]]:
+def also_holds(request: TssRequest) -> list[NodeMembership]:
     """Other groups in which a replaced node holds shares: each has to be changed by itself (R28)."""
     return [
         {"tss_node_id": replacement.old, **membership(holder)}
@@ -33,7 +32,7 @@ def also_holds(request: TssRequest) -> list[dict[str, Any]]:
     ]
 
 
-def progress(share_set: ShareSet) -> dict[str, Any]:
+def progress(share_set: ShareSet) -> ErasureProgress:
     """Return how many holders of the set have signed that they erased their shares, and who has not."""
     manifest = manifest_of(share_set.manifest)
     statements = SetStatement.objects.filter(ceremony=share_set.ceremony_id, state=ERASED)

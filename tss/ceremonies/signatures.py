@@ -1,7 +1,7 @@
 """What a Sign request ends with: signatures that the mailbox's public messages amount to, each verified."""
 
 from collections.abc import Iterable
-from typing import Any
+from typing import cast
 
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
@@ -10,6 +10,7 @@ from mpc.signing import SCHEMES, Signature
 from mpc.xpub import path_text
 from runtime.prepared import Prepared, Question
 from runtime.together import new
+from tss import responses
 from tss.ceremonies import rounds
 from tss.documents import intent_of, signing_context_of, source_statement
 from tss.models import Ceremony, SigningResult, State, TssRequest
@@ -50,7 +51,7 @@ def question(request_id: str) -> Question:
     return _RESULT.on(request=request_id)
 
 
-def represent(request: TssRequest) -> list[dict[str, Any]]:
+def represent(request: TssRequest) -> list[responses.Signature]:
     """The signatures with the path of the key of each; none while there are none."""
     if request.state != State.SUCCEEDED:
         return []
@@ -59,12 +60,12 @@ def represent(request: TssRequest) -> list[dict[str, Any]]:
     if result is None or batch is None:
         return []
     return [
-        {"path": path_text(item.path), **signature}
+        cast(responses.Signature, {"path": path_text(item.path), **signature})
         for item, signature in zip(batch.items, result.signatures, strict=True)
     ]
 
 
-def signed(request: TssRequest, made: list[dict[str, Any]]) -> list[dict[str, str]]:
+def signed(request: TssRequest, made: list[responses.Signature]) -> list[dict[str, str]]:
     """What these signatures, as `represent` has them, were made for: an entry for each message or payload."""
     rest = map(_signature, made)
     readings = intent_of(request.intent).readings if made else ()
@@ -76,8 +77,8 @@ def unfinished(request: TssRequest) -> str:
     return next((each["psbt"] for each in signed(request, represent(request)) if "next_scheme" in each), "")
 
 
-def _signature(made: dict[str, Any]) -> Signature:
-    signature, public_key = (bytes.fromhex(made[name]) for name in ("signature", "public_key"))
+def _signature(made: responses.Signature) -> Signature:
+    signature, public_key = bytes.fromhex(made["signature"]), bytes.fromhex(made["public_key"])
     return Signature(signature, public_key, made.get("recovery_id", 0))
 
 

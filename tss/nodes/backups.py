@@ -20,6 +20,7 @@ from django.utils import timezone
 from audit import rationing
 from tss.models import ShareBackup, ShareSet
 from tss.representation import milliseconds
+from tss.responses import GroupBackups, HolderBackup, VaultBackups
 from vaults.actors import Actor
 from vaults.models import Group, Holder, Node, Vault
 from vaults.selectors import groups_in_use
@@ -157,9 +158,9 @@ def drill_limit() -> datetime:
     return timezone.now() - timedelta(seconds=settings.QUORATE["DRILL_OVERDUE_S"])
 
 
-def overview(vault: Vault) -> dict[str, Any]:
+def overview(vault: Vault) -> VaultBackups:
     """For the API: whose shares of which group are in a backup."""
-    members: defaultdict[uuid.UUID, list[dict[str, Any]]] = defaultdict(list)
+    members: defaultdict[uuid.UUID, list[HolderBackup]] = defaultdict(list)
     for each in holders().filter(group__vault=vault).order_by("index"):
         members[each.group_id].append(
             {
@@ -171,7 +172,7 @@ def overview(vault: Vault) -> dict[str, Any]:
             }
         )
     enough = set(recoverable().filter(vault=vault).values_list("pk", flat=True))
-    groups = [
+    groups: list[GroupBackups] = [
         {
             "key_share_holder_group_id": str(group.pk),
             "epoch": group.epoch,

@@ -4,6 +4,7 @@ import json
 from operator import attrgetter
 from typing import Any
 
+from tss import responses
 from tss.ceremonies import signatures
 from tss.documents import intent_of, stored_certificate
 from tss.models import (
@@ -23,21 +24,26 @@ from tss.requests.approvals import approvals_of
 from tss.requests.flags import flags
 from vaults.errors import wrong_state
 from vaults.models import ApiKey, GroupType, Vault
+from vaults.responses import AddressAttestation
 from vaults.selectors import groups_in_use
 from wire.envelope import ROUND_MESSAGE
 
 
-def intent(request: TssRequest) -> dict[str, Any]:
+def intent(request: TssRequest) -> responses.IntentDossier:
     """All that the stand-alone verifier needs beside an anchor that somebody pinned (R3).
 
     certificate: base64 of the final certificate, "" where there is none; certificates: of the sets that the
     intent names and of all before them, the KeyGen's first; proof: base64, of a successful Erase only.
     """
+    erasure = request.type == RequestType.ERASE and Erasure.objects.filter(request=request).first()
+    proof: responses.ErasureProof = {"proof": to_base64(bytes(erasure.proof))} if erasure else {}
+    return {**proof, **_documents(request)}
+
+
+def _documents(request: TssRequest) -> responses.IntentDocuments:
     own = ShareSet.objects.filter(ceremony__request=request).values_list("certificate", flat=True).first()
     chain = certificates([intent_of(request.intent)])
-    proof = request.type == RequestType.ERASE and Erasure.objects.filter(request=request).first()
     return {
-        **({"proof": to_base64(bytes(proof.proof))} if proof else {}),
         "intent": json.loads(request.intent),
         "canonical": request.intent,
         "digest": request.digest,
@@ -51,7 +57,7 @@ def intent(request: TssRequest) -> dict[str, Any]:
     }
 
 
-def receipt(request: TssRequest) -> dict[str, Any]:
+def receipt(request: TssRequest) -> responses.Receipt:
     """The intent with its signatures, for the stand-alone verifier to say who approved what.
 
     names: what the site calls vault, holders and requester, by id: a claim, as nobody signed it. Raises
@@ -63,7 +69,7 @@ def receipt(request: TssRequest) -> dict[str, Any]:
     requester = intent_of(request.intent).requester
     if asker := request.requester_member or ApiKey.objects.filter(public_key=requester.api_key).first():
         names[requester.id] = asker.name
-    return {**intent(request), "signatures": signatures.represent(request), "names": names}
+    return {**_documents(request), "signatures": signatures.represent(request), "names": names}
 
 
 def has_signed(request: TssRequest) -> bool:
@@ -71,7 +77,7 @@ def has_signed(request: TssRequest) -> bool:
     return bool(signatures.represent(request))
 
 
-def attestation(vault: Vault) -> dict[str, str]:
+def attestation(vault: Vault) -> AddressAttestation:
     """What the nodes of all Main holders signed when they got their shares: the root keys, from which anybody
     works the addresses out. So no node has to be asked again.
 
@@ -84,7 +90,7 @@ def attestation(vault: Vault) -> dict[str, str]:
     return {"certificate": to_base64(bytes(share_set.certificate)), "manifest": share_set.manifest}
 
 
-def export_package(request: TssRequest) -> dict[str, Any]:
+def export_package(request: TssRequest) -> responses.ExportPackage:
     """All that the recipient of an Export needs: its holders' sealed messages, and what to check them by.
 
     Raises ServiceError 2029 where there is nothing to open.
@@ -101,7 +107,7 @@ def export_package(request: TssRequest) -> dict[str, Any]:
     return {"intent": request.intent, "certificate": to_base64(certificate.encode()), "messages": messages}
 
 
-def approvals(request: TssRequest) -> dict[str, Any]:
+def approvals(request: TssRequest) -> responses.Approvals:
     """Who decided what, with the signed bytes; who would not take part, in its own words.
 
     flag: why an approval deserves another look (A15), "" for most.
@@ -137,7 +143,7 @@ def approvals(request: TssRequest) -> dict[str, Any]:
     }
 
 
-def evidence(request: TssRequest) -> dict[str, Any]:
+def evidence(request: TssRequest) -> responses.Evidence:
     """The kept pairs of envelopes, base64: whoever has the roster can verify them (R22)."""
     rows = Evidence.objects.filter(ceremony__request=request).order_by("received_at", "pk")
     return {

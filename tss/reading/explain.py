@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
-from typing import Any
+from typing import Unpack
 
 from django.conf import settings
 from django.utils import timezone
@@ -16,6 +16,7 @@ from tss.reading.dossier import names_by_node
 from tss.representation import milliseconds, readable_tallies
 from tss.requests.flags import flags
 from tss.requests.obstacles import must_go_on, obstacle
+from tss.responses import Explanation, RetryPlan, WaitReason, WaitReasonDetails
 from tss.votes import lacking_signatures
 from vaults.models import Node
 from vaults.representation import online
@@ -25,7 +26,6 @@ from wire.fields import WireError
 from wire.session import MAX_ATTEMPTS
 from wire.software import version_of
 
-Reason = dict[str, Any]
 _NEW_REQUEST = "Make a new request if it is still wanted."
 _TAKES_BACK = (
     "Leave the holders' nodes running: this database was restored from an older backup, and takes back "
@@ -35,7 +35,7 @@ _TAKES_BACK = (
 _LATER = ("source_superseded", "target_superseded", "unknown_policy")
 
 
-def explain(request: TssRequest) -> dict[str, Any]:
+def explain(request: TssRequest) -> Explanation:
     """{state, summary (one sentence), waiting_for: [{code, message, node_ids}], next (what to do), ...}."""
     try:
         intent_of(request.intent)
@@ -62,7 +62,7 @@ def explain(request: TssRequest) -> dict[str, Any]:
     }
 
 
-_Answer = tuple[str, list[Reason], str]
+_Answer = tuple[str, list[WaitReason], str]
 # A holder's vote of which one signature is there.
 _LACKING = {
     SignedBy.PASSKEY: "the node has approved, the passkey has not yet",
@@ -72,7 +72,7 @@ _LACKING = {
 
 def _awaiting(request: TssRequest) -> _Answer:
     names = names_by_node(request)
-    waiting: list[Reason] = []
+    waiting: list[WaitReason] = []
     if problem := obstacle(request):
         waiting.append(_reason("obstacle", problem))
     missing: dict[str, None] = {}
@@ -111,7 +111,7 @@ def _awaiting(request: TssRequest) -> _Answer:
     return summary, waiting, _join_advice(request, waiting, names) or approve
 
 
-def _join_advice(request: TssRequest, waiting: list[Reason], names: dict[str, str]) -> str:
+def _join_advice(request: TssRequest, waiting: list[WaitReason], names: dict[str, str]) -> str:
     """Return the step for nodes that cannot approve until they know the vault's trust anchor, or ""."""
     joining = [each["node_ids"][0] for each in waiting if each.get("refusal_code") == "no_anchor"]
     if not joining:
@@ -126,7 +126,7 @@ def _join_advice(request: TssRequest, waiting: list[Reason], names: dict[str, st
 
 
 def _approved(request: TssRequest) -> _Answer:
-    waiting: list[Reason] = []
+    waiting: list[WaitReason] = []
     if problem := obstacle(request):
         waiting.append(_reason("obstacle", problem))
     running = Ceremony.objects.filter(vault=request.vault_id, state=CeremonyState.OPEN).first()
@@ -145,7 +145,7 @@ def _approved(request: TssRequest) -> _Answer:
     return f"It is approved and waits to start: {waiting[0]['message']}.", waiting, advice
 
 
-def _behind(request: TssRequest) -> list[Reason]:
+def _behind(request: TssRequest) -> list[WaitReason]:
     """Whether nodes hold later shares of the vault than these rows have."""
     problem = reconcile.problem(request.vault_id)
     return [_reason("database_behind", problem, reconcile.witnesses(request.vault_id))] if problem else []
@@ -240,7 +240,7 @@ _BY_STATE: dict[State, Callable[[TssRequest], _Answer]] = {
 }
 
 
-def _retry(request: TssRequest) -> dict[str, Any]:
+def _retry(request: TssRequest) -> RetryPlan:
     """What another attempt would do (R20, R21)."""
     blamed = attempts.blamed_in(request.ceremonies.all())
     goes_on = must_go_on(request)
@@ -255,7 +255,7 @@ def _retry(request: TssRequest) -> dict[str, Any]:
     }
 
 
-def _nodes(request: TssRequest, node_ids: list[str], names: dict[str, str]) -> list[Reason]:
+def _nodes(request: TssRequest, node_ids: list[str], names: dict[str, str]) -> list[WaitReason]:
     """What keeps these nodes: away, too old, or refusing."""
     nodes = Node.objects.in_bulk(node_ids)
     away = [node_id for node_id in node_ids if not online(nodes[node_id])]
@@ -275,7 +275,9 @@ def _nodes(request: TssRequest, node_ids: list[str], names: dict[str, str]) -> l
     return reasons
 
 
-def _reason(code: str, message: str, node_ids: Iterable[str] = (), **more: Any) -> Reason:
+def _reason(
+    code: str, message: str, node_ids: Iterable[str] = (), **more: Unpack[WaitReasonDetails]
+) -> WaitReason:
     return {"code": code, "message": message, "node_ids": list(node_ids), **more}
 
 

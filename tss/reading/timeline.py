@@ -1,19 +1,18 @@
 """Everything that happened to a request, in the order in which it happened."""
 
-from typing import Any
-
 from django.db.models import Count, Max
 
 from tss.ceremonies import rounds
 from tss.models import Erasure, Message, RequestType, SetStatement, TssRequest
 from tss.reading.dossier import names_by_node
 from tss.representation import milliseconds
+from tss.responses import Timeline, TimelineEntry
 from wire.envelope import ROUND_MESSAGE
 
 _NODE = "node:"
 
 
-def timeline(request: TssRequest) -> dict[str, Any]:
+def timeline(request: TssRequest) -> Timeline:
     """`entries`, oldest first: transitions and notes, ceremonies, complete rounds, statements about sets."""
     names = names_by_node(request)
     # By time, and among equal times in the order of the versions.
@@ -24,7 +23,7 @@ def timeline(request: TssRequest) -> dict[str, Any]:
     return {"tss_request_id": request.id, "state": request.state, "entries": entries}
 
 
-def _events(request: TssRequest, names: dict[str, str]) -> list[dict[str, Any]]:
+def _events(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
     return [
         {
             "time": milliseconds(event.time),
@@ -39,8 +38,8 @@ def _events(request: TssRequest, names: dict[str, str]) -> list[dict[str, Any]]:
     ]
 
 
-def _ceremonies(request: TssRequest) -> list[dict[str, Any]]:
-    entries = []
+def _ceremonies(request: TssRequest) -> list[TimelineEntry]:
+    entries: list[TimelineEntry] = []
     for ceremony in request.ceremonies.order_by("started_at"):
         common = {"session_id": ceremony.session_id, "attempt": ceremony.attempt}
         began = {**common, "dealers": ceremony.dealers, "participants": ceremony.participants}
@@ -58,7 +57,7 @@ def _ceremonies(request: TssRequest) -> list[dict[str, Any]]:
     return entries
 
 
-def _rounds(request: TssRequest) -> list[dict[str, Any]]:
+def _rounds(request: TssRequest) -> list[TimelineEntry]:
     ceremonies = {each.pk: each for each in request.ceremonies.all()}
     heard = (
         Message.objects.filter(ceremony__request=request, type=ROUND_MESSAGE)
@@ -76,7 +75,7 @@ def _rounds(request: TssRequest) -> list[dict[str, Any]]:
     ]
 
 
-def _statements(request: TssRequest, names: dict[str, str]) -> list[dict[str, Any]]:
+def _statements(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
     rows = SetStatement.objects.filter(ceremony__request=request)
     if request.type == RequestType.ERASE and Erasure.objects.filter(request=request).exists():
         rows = SetStatement.objects.filter(

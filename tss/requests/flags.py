@@ -4,25 +4,24 @@ Nothing is undone by it. A holder's approval is a signature of a node that stand
 change of accounts at this site takes it back; who doubts it cancels the request, or has the holder withdraw.
 """
 
-from typing import Any
-
 from tss.documents import intent_of
 from tss.models import OPEN_STATES, Decision, TssRequest
 from tss.requests.approvals import approvals_of
+from tss.responses import Notice
 from vaults.models import ApiKey, Member, Node
 from vaults.scopes import VOTING_ROLES
 from wire.canonical import CanonicalError
 from wire.fields import WireError
 
 
-def flags(request: TssRequest) -> list[dict[str, Any]]:
+def flags(request: TssRequest) -> list[Notice]:
     """[{code, message, node_ids}] of an open request, as its people are now; reads `approvals`."""
     if request.state not in OPEN_STATES:
         return []
     return [*_of_approvers(request), *_of_the_requester(request)]
 
 
-def _of_approvers(request: TssRequest) -> list[dict[str, Any]]:
+def _of_approvers(request: TssRequest) -> list[Notice]:
     approved = {row.node_id for row in approvals_of(request) if row.decision == Decision.APPROVE}
     owned = Node.objects.filter(pk__in=approved, owner__isnull=False)
     found = []
@@ -34,7 +33,7 @@ def _of_approvers(request: TssRequest) -> list[dict[str, Any]]:
     return found
 
 
-def _of_the_requester(request: TssRequest) -> list[dict[str, Any]]:
+def _of_the_requester(request: TssRequest) -> list[Notice]:
     member = request.requester_member
     if member is not None and not member.user.is_active:
         return [_flag("requester_disabled", f"{member.name}, who asked for it, is disabled")]
@@ -56,5 +55,5 @@ def _left(member: Member) -> tuple[str, str] | None:
     return None
 
 
-def _flag(code: str, message: str, node_ids: list[str] | None = None) -> dict[str, Any]:
+def _flag(code: str, message: str, node_ids: list[str] | None = None) -> Notice:
     return {"code": code, "message": message, "node_ids": node_ids or []}

@@ -10,11 +10,11 @@ from django.views.decorators.csrf import csrf_exempt
 from rest_framework.exceptions import MethodNotAllowed
 
 from vaults.api.errors import error_response
-from vaults.api.operations import Described
+from vaults.api.operations import OperationsMixin
 
 
 @method_decorator(csrf_exempt, name="dispatch")  # no cookie counts here, and errors are JSON
-class AsyncView(Described, View):
+class AsyncView(OperationsMixin, View):
     """A path that answers GET; `public`: it needs no key."""
 
     public = False

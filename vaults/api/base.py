@@ -15,7 +15,7 @@ from vaults.api import authentication, denials, etags, rate_limit, replay
 from vaults.api.authentication import asgi_request, credential_of
 from vaults.api.body import Body
 from vaults.api.errors import Answer, as_service_error
-from vaults.api.operations import Described
+from vaults.api.operations import OperationsMixin
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Organisation
 from vaults.scopes import allowed
@@ -100,7 +100,7 @@ class Call:
         waiting.wait(f"api_key:{api_key.pk}", again)
 
 
-class ApiView(Described, APIView):
+class ApiView(OperationsMixin, APIView):
     """A path; subclasses answer in `answer_get`, `answer_post`, `answer_put`, each with its Operation.
 
     GET just runs. POST and PUT run once for a signature, in one transaction with their stored answer.

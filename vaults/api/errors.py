@@ -16,6 +16,7 @@ from rest_framework import exceptions
 
 from vaults.api.converters import is_id
 from vaults.errors import ErrorCode, ServiceError, TooMany
+from vaults.responses import Error
 from wire.canonical import CanonicalError
 
 logger = logging.getLogger("quorate.api")
@@ -53,7 +54,7 @@ def error_answer(error: ServiceError, *, where: str, cause: BaseException | None
         logger.error("%s %s: %s", error_id, where, error.message, exc_info=cause)
     else:
         logger.info("%s %s: %d/%d %s", error_id, where, error.status, error.code, error.message)
-    body = {"error_code": int(error.code), "error_message": error.message, "error_id": error_id}
+    body: Error = {"error_code": int(error.code), "error_message": error.message, "error_id": error_id}
     if error.field:
         body["field"] = error.field
     return Answer.of(error.status, body)

@@ -1,12 +1,16 @@
-"""What a view says about each of its methods; config.views.openapi makes the OpenAPI document of it.
+"""The `Operation` decorator, which documents an API method, and helpers for the schemas of requests.
 
-Answers are described exactly: every field, and no others. Tests hold each answer that they get against the
-document, and each query parameter that a view reads, so that neither can drift.
+`config.views.openapi` builds the OpenAPI document from the operations. Tests validate every response and
+every query parameter that a view reads against that document.
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
-from typing import Any, ClassVar, TypeVar
+from dataclasses import dataclass, replace
+from typing import Any, ClassVar, TypeVar, get_type_hints
+
+from msgspec.json import schema as schema_of
+
+from vaults import responses
 
 Schema = dict[str, Any]
 F = TypeVar("F", bound=Callable[..., Any])
@@ -24,12 +28,15 @@ class Parameter:
 
 @dataclass(frozen=True)
 class Operation:
-    """What a method of a path is for; decorates what answers it.
+    """Decorator that documents a view method and sets the scope that it requires.
 
-    scope: what the caller's key must have, None for any key; body: of the JSON object that is sent, None for
-    no body; body_required: False where none need be sent; answer: of what comes back, {} for any JSON; names:
-    whether query or body name objects, so that 404 can be the answer although the path names none; stream:
-    server-sent events; waits: for what the call can wait (runtime.patience).
+    scope: the scope that the API key needs; None allows any key.
+    body: the schema of the JSON request body; None if there is no body.
+    body_required: False if the body may be omitted.
+    response: the type of the response body; by default the method's return annotation.
+    references_objects: the query or body contains ids, so 404 is possible even if the path has none.
+    stream: the response is a stream of server-sent events.
+    waits_until: the condition that a client can wait for with `Prefer: wait`.
     """
 
     scope: str | None
@@ -38,46 +45,43 @@ class Operation:
     query: tuple[Parameter, ...] = ()
     body: Schema | None = None
     body_required: bool = True
-    answer: Schema | None = None
+    response: Any = None
     description: str = ""
-    names: bool = False
+    references_objects: bool = False
     stream: bool = False
-    waits: str = ""
+    waits_until: str = ""
 
     def __call__(self, method: F) -> F:
-        method.operation = self  # type: ignore[attr-defined]
+        response = self.response or get_type_hints(method, include_extras=True)["return"]
+        method.operation = replace(self, response=response)  # type: ignore[attr-defined]
         return method
 
 
-class Described:
-    """A view that answers a call where its method for that has an Operation."""
+class OperationsMixin:
+    """View mixin that collects `operations` by HTTP method. A method without an Operation is not served."""
 
     operations: ClassVar[dict[str, Operation]] = {}
 
     def __init_subclass__(cls, **options: Any) -> None:
         super().__init_subclass__(**options)
-        described = {name: getattr(method, "operation", None) for name, method in vars(cls).items()}
+        decorated = {name: getattr(method, "operation", None) for name, method in vars(cls).items()}
         cls.operations = {
             name.removeprefix("answer_").upper(): operation
-            for name, operation in described.items()
+            for name, operation in decorated.items()
             if isinstance(operation, Operation)
         }
 
 
-# Schemas in few words.
-
-TEXT: Schema = {"type": "string"}
-BOOLEAN: Schema = {"type": "boolean"}
-COUNT: Schema = {"type": "integer", "minimum": 0}
-TIME: Schema = {"type": "integer", "description": "Unix milliseconds"}
-UUID: Schema = {"type": "string", "format": "uuid"}
-HASH: Schema = {"type": "string", "pattern": "^[0-9a-f]{64}$"}
-NODE_ID: Schema = {"type": "string", "maxLength": 64}
-DOCUMENT: Schema = {"type": "object", "description": "A signed document of the nodes' protocol"}
+TEXT = schema_of(str)
+BOOLEAN = schema_of(bool)
+TIME = schema_of(responses.Timestamp)
+UUID = schema_of(responses.Uuid)
+HASH = schema_of(responses.Hash)
+NODE_ID = schema_of(responses.NodeId)
 
 
 def ref(name: str) -> Schema:
-    """A schema among the components."""
+    """Return a reference to a schema in the document's components."""
     return {"$ref": f"#/components/schemas/{name}"}
 
 
@@ -90,22 +94,11 @@ def choice(*values: str) -> Schema:
 
 
 def nullable(schema: Schema) -> Schema:
-    """The schema, or null."""
     return {"anyOf": [schema, {"type": "null"}]}
 
 
-def answer_object(fields: Mapping[str, Schema], optional: Mapping[str, Schema] | None = None) -> Schema:
-    """An object that has all of `fields`, may have those of `optional`, and has no others."""
-    return {
-        "type": "object",
-        "properties": {**fields, **(optional or {})},
-        "required": list(fields),
-        "additionalProperties": False,
-    }
-
-
 def body_object(fields: Mapping[str, Schema], optional: Mapping[str, Schema] | None = None) -> Schema:
-    """An object that must have `fields`; what it has beside these and `optional` is ignored (docs/api.md)."""
+    """Return the schema of a request body that requires `fields` and ignores unknown ones (docs/api.md)."""
     return {
         "type": "object",
         "properties": {**fields, **{name: nullable(schema) for name, schema in (optional or {}).items()}},
@@ -113,13 +106,6 @@ def body_object(fields: Mapping[str, Schema], optional: Mapping[str, Schema] | N
     }
 
 
-def part_object(fields: Mapping[str, Schema], optional: Mapping[str, Schema] | None = None) -> Schema:
-    """An object inside the body of a native call: it may have no others."""
+def strict_object(fields: Mapping[str, Schema], optional: Mapping[str, Schema] | None = None) -> Schema:
+    """Return the schema of a nested object in a native request, which rejects unknown fields."""
     return {**body_object(fields, optional), "additionalProperties": False}
-
-
-def page_of(name: str, *, total: bool) -> Schema:
-    """One page of a list (vaults.api.pagination)."""
-    cursors = {"before": TEXT, "after": TEXT}
-    pagination = answer_object({**cursors, "total_count": COUNT} if total else cursors)
-    return answer_object({"data": array(ref(name)), "pagination": pagination})

@@ -10,12 +10,14 @@ from django.db.models import Model, Q, QuerySet
 
 from vaults.api.base import Call
 from vaults.errors import invalid
+from vaults.responses import Cursors, Page, PageWithoutTotal
 
 DEFAULT_LIMIT = 10
 MAX_LIMIT = 50
 _MAX_CURSOR = 300
 
 M = TypeVar("M", bound=Model)
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -35,16 +37,19 @@ AS_MADE = Order(time="", descending=False)
 
 
 def page(
-    rows: QuerySet[M],
-    call: Call,
-    *,
-    total: int | None = None,
-    shape: Callable[[M], Any],
-    order: Order = NEWEST_FIRST,
-) -> dict[str, Any]:
-    """One page of `rows` in `order`; total: None shows none.
+    rows: QuerySet[M], call: Call, *, total: int, shape: Callable[[M], T], order: Order = NEWEST_FIRST
+) -> Page[T]:
+    """Return `page_without_total` with the total count added, as in Cobo's API."""
+    result = page_without_total(rows, call, shape=shape, order=order)
+    return {"data": result["data"], "pagination": {**result["pagination"], "total_count": total}}
 
-    Cost does not depend on how many rows there are: a page starts at its cursor. Raises ServiceError 2006.
+
+def page_without_total(
+    rows: QuerySet[M], call: Call, *, shape: Callable[[M], T], order: Order = NEWEST_FIRST
+) -> PageWithoutTotal[T]:
+    """Return the requested page of `rows`, each serialized by `shape`. Raises ServiceError 2006.
+
+    The cost does not depend on the number of rows, because a page starts at its cursor.
     """
     limit = call.number("limit", low=1, high=MAX_LIMIT, default=DEFAULT_LIMIT)
     after, before = call.query("after"), call.query("before")
@@ -65,12 +70,10 @@ def page(
         found.reverse()
     # A page reached by a cursor has the row of that cursor on its other side.
     has_before, has_after = (more, True) if backwards else (bool(text), more)
-    pagination: dict[str, Any] = {
+    pagination: Cursors = {
         "before": cursors.of(found[0]) if found and has_before else "",
         "after": cursors.of(found[-1]) if found and has_after else "",
     }
-    if total is not None:
-        pagination["total_count"] = total
     return {"data": [shape(row) for row in found], "pagination": pagination}
 
 

@@ -1,17 +1,16 @@
-"""Webhook endpoints, events and their logs: the compatible API's calls, and native ones beside them."""
-
-from typing import Any
+"""API views for webhook endpoints, events and delivery attempts."""
 
 from django.utils import timezone
 
 from vaults.api.base import ApiView, Call
-from vaults.api.operations import BOOLEAN, COUNT, Operation, Parameter, answer_object, choice, page_of, ref
+from vaults.api.operations import Operation, Parameter, choice, ref
 from vaults.api.pagination import page
-from vaults.api.schemas import PAGE
+from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.api.times import moment
 from vaults.errors import bad_status
-from webhooks import representation, selectors, services, signing
-from webhooks.api.schemas import DELIVERY_STATUS, ENDPOINT_STATUS, TYPE
+from vaults.responses import Page
+from webhooks import representation, responses, selectors, services, signing
+from webhooks.api.schemas import DELIVERY_STATUS, ENDPOINT_STATUS, EVENT_TYPE
 from webhooks.catalogue import ALL, COMPATIBLE
 from webhooks.models import Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
 
@@ -19,35 +18,33 @@ _TAG = "Webhooks"
 _DEFAULT_OVERLAP_HOURS = 24
 
 
-class Endpoints(ApiView):
+class EndpointListView(ApiView):
     @Operation(
         "webhook.read",
-        "Webhook endpoints",
+        "List webhook endpoints",
         _TAG,
         (
-            Parameter("status", ENDPOINT_STATUS, "Only those of this status"),
-            Parameter("event_type", TYPE, "Only those that subscribe to this type"),
-            *PAGE,
+            Parameter("status", ENDPOINT_STATUS, "Filter by status"),
+            Parameter("event_type", EVENT_TYPE, "Filter by subscribed event type"),
+            *PAGE_PARAMETERS,
         ),
-        answer=page_of("WebhookEndpoint", total=True),
     )
-    def answer_get(self, call: Call, **ids: str) -> Any:
+    def answer_get(self, call: Call, **ids: str) -> Page[responses.WebhookEndpoint]:
         rows = selectors.endpoints(
             organisation=call.organisation,
-            statuses=_statuses(call, EndpointStatus.values),
+            statuses=_parse_statuses(call, EndpointStatus.values),
             event_types=call.choices("event_type", ALL),
         )
         return page(rows, call, total=selectors.total(rows), shape=representation.endpoint)
 
     @Operation(
         "webhook.edit",
-        "Make a webhook endpoint",
+        "Create a webhook endpoint",
         _TAG,
         body=ref("NewWebhookEndpoint"),
-        answer=ref("WebhookEndpoint"),
-        description="The URL must begin with https:// and lead to a public address.",
+        description="The URL must start with https:// and resolve to a public address.",
     )
-    def answer_post(self, call: Call, **ids: str) -> Any:
+    def answer_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
         body = call.body()
         endpoint = services.create_endpoint(
             actor=call.actor,
@@ -59,61 +56,55 @@ class Endpoints(ApiView):
         return representation.endpoint(endpoint)
 
 
-class EndpointById(ApiView):
-    @Operation("webhook.read", "One webhook endpoint", _TAG, answer=ref("WebhookEndpoint"))
-    def answer_get(self, call: Call, **ids: str) -> Any:
-        return representation.endpoint(_endpoint(call, ids))
+class EndpointDetailView(ApiView):
+    @Operation("webhook.read", "Get a webhook endpoint", _TAG)
+    def answer_get(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+        return representation.endpoint(_get_endpoint(call, ids))
 
-    @Operation(
-        "webhook.edit",
-        "Change a webhook endpoint",
-        _TAG,
-        body=ref("WebhookEndpointChange"),
-        answer=ref("WebhookEndpoint"),
-    )
-    def answer_put(self, call: Call, **ids: str) -> Any:
-        endpoint = _endpoint(call, ids)
+    @Operation("webhook.edit", "Update a webhook endpoint", _TAG, body=ref("WebhookEndpointChange"))
+    def answer_put(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+        endpoint = _get_endpoint(call, ids)
         body = call.body()
-        sent = body.fields()
+        fields = body.fields()
         changed = services.update_endpoint(
             actor=call.actor,
             endpoint=endpoint,
             subscribed_events=body.strings("subscribed_events", max_length=len(ALL)),
             status=body.optional_text("status"),
-            # "" takes a description away; null counts as absent.
-            description=None if sent.get("description") is None else body.optional_text("description"),
+            # An empty string clears the description; null leaves it unchanged.
+            description=None if fields.get("description") is None else body.optional_text("description"),
         )
         return representation.endpoint(changed)
 
 
-class Secret(ApiView):
-    """What deliveries are verified with; native. Not in a POST's answer, which is stored for repeats."""
+class EndpointSecretView(ApiView):
+    """The keys that verify deliveries. Not part of Cobo's API.
 
-    @Operation("webhook.edit", "What deliveries are verified with", _TAG, answer=ref("WebhookSecret"))
-    def answer_get(self, call: Call, **ids: str) -> Any:
-        endpoint = _endpoint(call, ids)
-        newest, *before = (
-            {"secret": each.secret, "public_key": each.public_key}
-            for each in signing.valid_secrets(endpoint, timezone.now())
-        )
-        coming = signing.coming_secrets(endpoint)
-        after = {"next": {"secret": coming.secret, "public_key": coming.public_key}} if coming else {}
-        return {**newest, "previous": before, **after}
+    POST responses never contain them, because those responses are stored for repeated requests.
+    """
+
+    @Operation("webhook.edit", "Get the keys that verify deliveries", _TAG)
+    def answer_get(self, call: Call, **ids: str) -> responses.WebhookSecret:
+        endpoint = _get_endpoint(call, ids)
+        current, *previous = signing.valid_secrets(endpoint, timezone.now())
+        result: responses.WebhookSecret = {
+            "secret": current.secret,
+            "public_key": current.public_key,
+            "previous": [_serialize_keys(secrets) for secrets in previous],
+        }
+        if upcoming := signing.coming_secrets(endpoint):
+            result["next"] = _serialize_keys(upcoming)
+        return result
 
 
-class RotateSecret(ApiView):
-    """New secrets, with the old ones valid for a while; native."""
+class RotateSecretView(ApiView):
+    """Secret rotation; the old secrets stay valid for an overlap period. Not part of Cobo's API."""
 
     @Operation(
-        "webhook.edit",
-        "New secrets",
-        _TAG,
-        body=ref("WebhookRotation"),
-        body_required=False,
-        answer=ref("WebhookEndpoint"),
+        "webhook.edit", "Rotate an endpoint's secrets", _TAG, body=ref("WebhookRotation"), body_required=False
     )
-    def answer_post(self, call: Call, **ids: str) -> Any:
-        endpoint = _endpoint(call, ids)
+    def answer_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+        endpoint = _get_endpoint(call, ids)
         hours = call.optional_body().optional_integer("overlap_hours")
         rotated = services.rotate_secret(
             actor=call.actor,
@@ -123,18 +114,12 @@ class RotateSecret(ApiView):
         return representation.endpoint(rotated)
 
 
-class ResendSince(ApiView):
-    """Everything that an endpoint missed in a time; native."""
+class ResendSinceView(ApiView):
+    """Redelivery of all events that an endpoint missed in a period. Not part of Cobo's API."""
 
-    @Operation(
-        "webhook.resend",
-        "Deliver again what was missed in a time",
-        _TAG,
-        body=ref("WebhookReplay"),
-        answer=answer_object({"resent": COUNT}),
-    )
-    def answer_post(self, call: Call, **ids: str) -> Any:
-        endpoint = _endpoint(call, ids)
+    @Operation("webhook.resend", "Resend the events missed in a period", _TAG, body=ref("WebhookReplay"))
+    def answer_post(self, call: Call, **ids: str) -> responses.ResendResult:
+        endpoint = _get_endpoint(call, ids)
         body = call.body()
         until = body.optional_integer("until")
         count = services.resend_since(
@@ -147,91 +132,72 @@ class ResendSince(ApiView):
         return {"resent": count}
 
 
-class Events(ApiView):
+class EventListView(ApiView):
     @Operation(
         "webhook.read",
-        "Events of an endpoint",
+        "List an endpoint's events",
         _TAG,
         (
-            Parameter("status", DELIVERY_STATUS, "Only those of this status"),
-            Parameter("type", TYPE, "Only those of this type"),
-            *PAGE,
+            Parameter("status", DELIVERY_STATUS, "Filter by status"),
+            Parameter("type", EVENT_TYPE, "Filter by type"),
+            *PAGE_PARAMETERS,
         ),
-        answer=page_of("WebhookEvent", total=True),
     )
-    def answer_get(self, call: Call, **ids: str) -> Any:
+    def answer_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
         rows = selectors.deliveries(
-            endpoint=_endpoint(call, ids),
-            statuses=_statuses(call, DeliveryStatus.values),
+            endpoint=_get_endpoint(call, ids),
+            statuses=_parse_statuses(call, DeliveryStatus.values),
             types=call.choices("type", ALL),
         )
         return page(rows, call, total=selectors.total(rows), shape=representation.event)
 
 
-class EventById(ApiView):
-    @Operation("webhook.read", "One event of an endpoint", _TAG, answer=ref("WebhookEvent"))
-    def answer_get(self, call: Call, **ids: str) -> Any:
-        return representation.event(_delivery(call, ids))
+class EventDetailView(ApiView):
+    @Operation("webhook.read", "Get an event of an endpoint", _TAG)
+    def answer_get(self, call: Call, **ids: str) -> responses.WebhookEvent:
+        return representation.event(_get_delivery(call, ids))
 
 
-class EventLogs(ApiView):
-    @Operation(
-        "webhook.read",
-        "Every try to deliver an event",
-        _TAG,
-        PAGE,
-        answer=page_of("WebhookAttempt", total=True),
-    )
-    def answer_get(self, call: Call, **ids: str) -> Any:
-        rows = selectors.attempts(_delivery(call, ids))
+class AttemptListView(ApiView):
+    @Operation("webhook.read", "List an event's delivery attempts", _TAG, PAGE_PARAMETERS)
+    def answer_get(self, call: Call, **ids: str) -> Page[responses.WebhookAttempt]:
+        rows = selectors.attempts(_get_delivery(call, ids))
         return page(rows, call, total=selectors.total(rows), shape=representation.attempt)
 
 
-class Retry(ApiView):
-    @Operation(
-        "webhook.resend",
-        "Retry an event that has not arrived",
-        _TAG,
-        answer=answer_object({"retried": BOOLEAN}),
-    )
-    def answer_post(self, call: Call, **ids: str) -> Any:
-        services.resend(actor=call.actor, delivery=_delivery(call, ids))
+class EventRetryView(ApiView):
+    @Operation("webhook.resend", "Retry an undelivered event", _TAG)
+    def answer_post(self, call: Call, **ids: str) -> responses.RetryResult:
+        services.resend(actor=call.actor, delivery=_get_delivery(call, ids))
         return {"retried": True}
 
 
-class Resend(ApiView):
-    """One event again, also one that has arrived; native."""
+class EventResendView(ApiView):
+    """Redelivery of one event, even if it was already delivered. Not part of Cobo's API."""
 
-    @Operation("webhook.resend", "Deliver an event again", _TAG, answer=ref("WebhookEvent"))
-    def answer_post(self, call: Call, **ids: str) -> Any:
-        delivery = services.resend(actor=call.actor, delivery=_delivery(call, ids), delivered=True)
+    @Operation("webhook.resend", "Resend an event", _TAG)
+    def answer_post(self, call: Call, **ids: str) -> responses.WebhookEvent:
+        delivery = services.resend(actor=call.actor, delivery=_get_delivery(call, ids), delivered=True)
         return representation.event(delivery)
 
 
-class Definitions(ApiView):
-    """A bare array, as the vendor answers it; `native=true` adds the types that the vendor does not have."""
+class EventTypeListView(ApiView):
+    """The event types. As in Cobo's API, the response is a plain array."""
 
     @Operation(
         None,
-        "The types of events",
+        "List event types",
         _TAG,
-        (Parameter("native", choice("true", "false"), "Also those that the vendor does not have"),),
-        answer=ref("WebhookDefinitions"),
+        (Parameter("native", choice("true", "false"), "Include the types that Cobo does not have"),),
     )
-    def answer_get(self, call: Call, **ids: str) -> Any:
+    def answer_get(self, call: Call, **ids: str) -> responses.WebhookDefinitions:
         types = ALL if call.query("native") == "true" else COMPATIBLE
         return [{"event_type": type, "description": text} for type, text in types.items()]
 
 
-class Trigger(ApiView):
-    @Operation(
-        "webhook.edit",
-        "Send a test event",
-        _TAG,
-        body=ref("WebhookTest"),
-        answer=answer_object({"triggered": BOOLEAN}),
-    )
-    def answer_post(self, call: Call, **ids: str) -> Any:
+class TestEventView(ApiView):
+    @Operation("webhook.edit", "Send a test event", _TAG, body=ref("WebhookTest"))
+    def answer_post(self, call: Call, **ids: str) -> responses.TriggerResult:
         body = call.body()
         services.send_test(
             actor=call.actor,
@@ -242,28 +208,27 @@ class Trigger(ApiView):
         return {"triggered": True}
 
 
-class CallbackMessages(ApiView):
-    """API callbacks do not exist here, so there are no messages of them (docs/api.md)."""
+class CallbackMessageListView(ApiView):
+    """An empty list of callback messages, because Quorate has no API callbacks (docs/api.md)."""
 
-    @Operation(
-        "callback.read",
-        "API callbacks, of which there are none",
-        _TAG,
-        answer=page_of("WebhookEvent", total=True),
-    )
-    def answer_get(self, call: Call, **ids: str) -> Any:
+    @Operation("callback.read", "List API callback messages (always empty)", _TAG)
+    def answer_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
         return {"data": [], "pagination": {"before": "", "after": "", "total_count": 0}}
 
 
-def _endpoint(call: Call, ids: dict[str, str]) -> WebhookEndpoint:
+def _serialize_keys(secrets: signing.Secrets) -> responses.WebhookKeys:
+    return {"secret": secrets.secret, "public_key": secrets.public_key}
+
+
+def _get_endpoint(call: Call, ids: dict[str, str]) -> WebhookEndpoint:
     return selectors.get_endpoint(organisation=call.organisation, endpoint_id=ids["endpoint_id"])
 
 
-def _delivery(call: Call, ids: dict[str, str]) -> Delivery:
-    return selectors.get_delivery(endpoint=_endpoint(call, ids), event_id=ids["event_id"])
+def _get_delivery(call: Call, ids: dict[str, str]) -> Delivery:
+    return selectors.get_delivery(endpoint=_get_endpoint(call, ids), event_id=ids["event_id"])
 
 
-def _statuses(call: Call, choices: list[str]) -> list[str]:
+def _parse_statuses(call: Call, choices: list[str]) -> list[str]:
     values = call.queries("status")
     if not set(values) <= set(choices):
         raise bad_status(choices)

@@ -57,7 +57,7 @@ def _rotate_secret(options: dict[str, Any]) -> dict[str, Any]:
     rotated = services.rotate_secret(
         actor=shell_actor(), endpoint=_endpoint(options), overlap_hours=options["overlap_hours"]
     )
-    return representation.endpoint(rotated)
+    return dict(representation.endpoint(rotated))
 
 
 def _resend(options: dict[str, Any]) -> dict[str, Any]:

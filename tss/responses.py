@@ -1,0 +1,293 @@
+"""Response types for TSS requests, their reports, and group changes. See `vaults.responses` for the rules."""
+
+from typing import Annotated, Any, NotRequired, TypedDict
+
+from msgspec import Meta
+
+from tss.models import Decision, EvidenceKind, RequestType, SignedBy, State
+from vaults.responses import (
+    Count,
+    Cursors,
+    GroupMembership,
+    Hash,
+    KeyShareHolderGroup,
+    NodeId,
+    SignedDocument,
+    Timestamp,
+    Uuid,
+    doc,
+    one_of,
+)
+from wire.batch import PROTOCOLS
+from wire.signed_request import MAX_EXTERNAL_ID
+
+# Cobo's status for each state. It is less precise than the state (docs/api.md).
+COMPATIBLE_STATUS = {
+    State.AWAITING_APPROVAL: "PendingKeyHolderConfirmation",
+    State.APPROVED: "MPCProcessing",
+    State.RUNNING: "KeyGenerating",
+    State.SUCCEEDED: "Success",
+    State.FAILED: "KeyGeneratingFailed",
+    State.REJECTED: "KeyHolderConfirmationFailed",
+    State.EXPIRED: "KeyHolderConfirmationFailed",
+    State.CANCELLED: "KeyHolderConfirmationFailed",
+    State.UNSATISFIABLE: "KeyHolderConfirmationFailed",
+}
+STATUSES = tuple(dict.fromkeys(COMPATIBLE_STATUS.values()))
+
+RequestId = Annotated[str, Meta(max_length=32)]
+RequestTypeName = Annotated[str, one_of(*RequestType.values)]
+StateName = Annotated[str, one_of(*State.values)]
+HexString = Annotated[str, Meta(pattern="^([0-9a-f]{2})*$")]
+Base64String = Annotated[str, doc("Base64")]
+ExternalId = Annotated[
+    str,
+    Meta(pattern=f"^[ -~]{{1,{MAX_EXTERNAL_ID}}}$"),
+    doc("Your own identifier for the payment. Nodes whose rules list `requesters` sign it only once"),
+]
+
+
+class SourceGroup(TypedDict):
+    key_share_holder_group_id: Uuid
+    tss_node_ids: list[NodeId] | None
+
+
+class ApprovalCount(TypedDict):
+    needed: Count
+    received: Count
+    by: Annotated[list[NodeId], doc("The nodes that have approved")]
+
+
+class VoteCount(ApprovalCount):
+    side: Annotated[str, one_of("source", "target")]
+    of: Annotated[list[NodeId], doc("The nodes that may vote")]
+
+
+class ApprovalSummary(ApprovalCount):
+    votes: list[VoteCount]
+
+
+class Signature(TypedDict):
+    path: Annotated[str, doc("The derivation path of the signing key")]
+    signature: HexString
+    public_key: HexString
+    recovery_id: NotRequired[Annotated[Count, doc("ECDSA only")]]
+    der: NotRequired[Annotated[HexString, doc("ECDSA only")]]
+
+
+class Signed(TypedDict, total=False):
+    """A message or payload with its signatures applied. Empty if no decoder recognizes the message."""
+
+    transaction: HexString
+    signature: HexString
+    psbt: Base64String
+    next_scheme: Annotated[str, one_of(*PROTOCOLS), doc("The scheme whose signatures the PSBT still lacks")]
+
+
+class TSSRequest(TypedDict):
+    tss_request_id: RequestId
+    source_key_share_holder_group: SourceGroup | None
+    target_key_share_holder_group_id: Uuid
+    type: RequestTypeName
+    status: Annotated[str, one_of(*STATUSES), doc("Cobo's status. `state` is more precise")]
+    description: str
+    created_timestamp: Timestamp
+    vault_id: Uuid
+    state: StateName
+    state_reason: str
+    failed_node_ids: list[NodeId]
+    retryable: bool
+    updated_timestamp: Timestamp
+    expires_timestamp: Timestamp
+    digest: Hash
+    attempt: Count
+    approvals: ApprovalSummary
+    replaces: Annotated[RequestId | None, doc("The payment that this request speeds up or cancels")]
+    external_id: ExternalId | None
+    url: Annotated[str, Meta(extra_json_schema={"format": "uri"}), doc("The request's page in the dashboard")]
+    notes: NotRequired[Annotated[list[str], doc("Only for a Sign request that is created or fetched by id")]]
+    signatures: NotRequired[Annotated[list[Signature], doc("Only for a Sign request fetched by id")]]
+    signed: NotRequired[Annotated[list[Signed], doc("Only for a Sign request fetched by id")]]
+
+
+class RequestPage(TypedDict):
+    data: list[TSSRequest]
+    pagination: Cursors
+
+
+class Notice(TypedDict):
+    code: str
+    message: str
+    node_ids: list[NodeId]
+
+
+class WaitReasonDetails(TypedDict, total=False):
+    side: Annotated[str, doc("With the code `approval_missing`")]
+    request_id: Annotated[RequestId, doc("With the code `vault_busy`")]
+    refusal_code: Annotated[str, doc("With the code `node_refused`")]
+
+
+class WaitReason(Notice, WaitReasonDetails):
+    """A reason why a request is waiting."""
+
+
+class RetryPlan(TypedDict):
+    possible: bool
+    same_ceremony: bool
+    attempts_left: Count
+    dealers: list[NodeId]
+    leaves_out: list[NodeId]
+
+
+class ErasureProgress(TypedDict):
+    key_share_holder_group_id: Uuid
+    epoch: Count
+    participants: Count
+    erased: Count
+    worthless_after: Annotated[Count, doc("The number of erased shares that makes the others unusable")]
+    worthless: bool
+    not_erased: list[NodeId]
+
+
+class NodeMembership(GroupMembership):
+    tss_node_id: NodeId
+
+
+class Explanation(TypedDict):
+    tss_request_id: RequestId
+    type: RequestTypeName
+    state: StateName
+    state_reason: str
+    summary: str
+    waiting_for: list[WaitReason]
+    next: Annotated[str, doc("What to do next")]
+    flags: Annotated[list[Notice], doc("Approvers or requesters that have lost their rights since")]
+    attempt: Count
+    expires_timestamp: Timestamp
+    retry: Annotated[RetryPlan | None, doc("For a failed request: what another attempt would do")]
+    erasure: list[ErasureProgress]
+    also_holds: Annotated[list[NodeMembership], doc("Other groups in which a replaced node holds shares")]
+    evidence: Annotated[Count, doc("The number of pairs of conflicting signed messages")]
+
+
+class TimelineEntry(TypedDict):
+    time: Timestamp
+    kind: str
+    state: NotRequired[StateName]
+    actor: NotRequired[str]
+    name: NotRequired[str]
+    version: NotRequired[Count]
+    detail: dict[str, Any]
+
+
+class Timeline(TypedDict):
+    tss_request_id: RequestId
+    state: StateName
+    entries: Annotated[list[TimelineEntry], doc("Oldest first")]
+
+
+class IntentDocuments(TypedDict):
+    intent: SignedDocument
+    canonical: Annotated[str, doc("The canonical text of the intent")]
+    digest: Hash
+    manifest: str
+    source_manifest: str
+    policy: str
+    new_policy: str
+    approvals: list[SignedDocument]
+    certificate: Annotated[str, doc("The final certificate in Base64; empty if there is none")]
+    certificates: Annotated[list[str], doc("The certificate chain of the intent's share sets, oldest first")]
+
+
+class ErasureProof(TypedDict, total=False):
+    proof: Annotated[str, doc("Only for a successful Erase, in Base64")]
+
+
+class IntentDossier(ErasureProof, IntentDocuments):
+    """The documents that the offline verifier needs."""
+
+
+class Receipt(IntentDocuments):
+    signatures: list[Signature]
+    names: Annotated[dict[str, str], doc("The names of vault, holders and requester by id; not signed")]
+
+
+class ExportPackage(TypedDict):
+    intent: str
+    certificate: Base64String
+    messages: list[Base64String]
+
+
+class HolderDecision(TypedDict):
+    name: str
+    tss_node_id: NodeId
+    kind: Annotated[str, one_of(*SignedBy.values)]
+    decision: Annotated[str, one_of(*Decision.values)]
+    reason: str
+    flag: Annotated[str, doc("Why the approval should be reviewed; usually empty")]
+    received_timestamp: Timestamp
+    signed: SignedDocument
+
+
+class NodeRefusal(TypedDict):
+    name: str
+    tss_node_id: NodeId
+    code: str
+    message: str
+    received_timestamp: Timestamp
+
+
+class Approvals(ApprovalSummary):
+    digest: Hash
+    decisions: list[HolderDecision]
+    refusals: list[NodeRefusal]
+
+
+class ConflictingMessages(TypedDict):
+    session_id: Hash
+    kind: Annotated[str, one_of(*EvidenceKind.values)]
+    meaning: str
+    sender: Count
+    round: Count
+    first: Base64String
+    second: Base64String
+    reporter: NodeId | None
+    received_timestamp: Timestamp
+
+
+class Evidence(TypedDict):
+    evidence: list[ConflictingMessages]
+
+
+class HolderBackup(TypedDict):
+    tss_node_id: NodeId
+    name: str
+    backup_timestamp: Timestamp | None
+    drill_timestamp: Annotated[Timestamp | None, doc("When the node last passed a restore test")]
+    drill_overdue: bool
+
+
+class GroupBackups(TypedDict):
+    key_share_holder_group_id: Uuid
+    epoch: Count
+    threshold: Count
+    recoverable: Annotated[bool, doc("Whether at least `threshold` current shares are in backups")]
+    key_share_holders: list[HolderBackup]
+
+
+class VaultBackups(TypedDict):
+    recoverable: bool
+    groups: list[GroupBackups]
+
+
+class GroupPromotion(KeyShareHolderGroup):
+    pending_request_id: Annotated[str, doc("The group is unchanged until holders approve this request")]
+
+
+class HolderReplacement(KeyShareHolderGroup):
+    also_holds: list[GroupMembership]
+
+
+class GroupDeletion(TypedDict):
+    submitted: bool
+    warning: NotRequired[str]

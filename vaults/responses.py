@@ -1,0 +1,174 @@
+"""Response types for projects, vaults, groups and API keys, and the field types that all responses share.
+
+The /v2 API and webhook payloads use the same types. mypy checks the code that builds them, and
+`config.views.openapi` derives the schemas from them. Class names, class docstrings and `doc()` texts are
+therefore public: they are the names and descriptions of the components in the OpenAPI document.
+"""
+
+from typing import Annotated, Any, Generic, NotRequired, TypedDict, TypeVar
+
+from msgspec import Meta
+
+from vaults import models
+from wire.address_list import KINDS
+
+T = TypeVar("T")
+
+
+def doc(text: str) -> Meta:
+    """Return the annotation that describes a field in the OpenAPI document."""
+    return Meta(description=text)
+
+
+def one_of(*values: str) -> Meta:
+    """Return the annotation that limits a string to these values, which `Literal` cannot take from a list."""
+    return Meta(extra_json_schema={"enum": values})
+
+
+Count = Annotated[int, Meta(ge=0)]
+Timestamp = Annotated[int, doc("Unix milliseconds")]
+Uuid = Annotated[str, Meta(extra_json_schema={"format": "uuid"})]
+Hash = Annotated[str, Meta(pattern="^[0-9a-f]{64}$")]
+NodeId = Annotated[str, Meta(max_length=64)]
+SignedDocument = Annotated[dict[str, Any], doc("A signed document of the node protocol")]
+CurveName = Annotated[str, one_of(*models.Curve.values)]
+GroupTypeName = Annotated[str, one_of(*models.GroupType.values)]
+HolderStatusName = Annotated[str, one_of(*models.HolderStatus.values)]
+
+
+class Error(TypedDict):
+    error_code: int
+    error_message: str
+    error_id: Annotated[str, Meta(pattern="^[0-9a-f]{32}$"), doc("Identifies the error in the server log")]
+    field: NotRequired[Annotated[str, doc("The path of the invalid input")]]
+
+
+class Cursors(TypedDict):
+    before: Annotated[str, doc("The cursor of the previous page; empty if there is none")]
+    after: Annotated[str, doc("The cursor of the next page; empty if there is none")]
+
+
+class Pagination(Cursors):
+    total_count: Count
+
+
+class Page(TypedDict, Generic[T]):
+    data: list[T]
+    pagination: Pagination
+
+
+class PageWithoutTotal(TypedDict, Generic[T]):
+    data: list[T]
+    pagination: Cursors
+
+
+class Project(TypedDict):
+    project_id: Uuid
+    org_id: Uuid
+    name: str
+    participants: int
+    threshold: int
+    created_timestamp: Timestamp
+
+
+class RootPubkey(TypedDict):
+    root_pubkey: Annotated[str, doc("The extended public key")]
+    curve: CurveName
+
+
+class Vault(TypedDict):
+    vault_id: Uuid
+    project_id: Uuid | None
+    name: str
+    type: Annotated[str, one_of(*models.VaultType.values)]
+    root_pubkeys: list[RootPubkey]
+    created_timestamp: Timestamp
+    # R19: exporting the root key exports every key below it.
+    exported_timestamp: Annotated[Timestamp | None, doc("When the private keys were first exported")]
+
+
+class DerivedAddress(TypedDict):
+    path: str
+    address: str
+
+
+class AddressAttestation(TypedDict):
+    certificate: Annotated[str, doc("What the Main group's nodes signed for their shares, in Base64")]
+    manifest: Annotated[str, doc("The roster of those nodes")]
+
+
+class AddressList(TypedDict):
+    chain: Annotated[str, one_of(*KINDS)]
+    type: str
+    descriptors: Annotated[list[str], doc("Bitcoin only: one for both receiving and change, then one each")]
+    addresses: list[DerivedAddress]
+    attested: NotRequired[Annotated[AddressAttestation, doc("Only with `attest=1`")]]
+
+
+class KeyShareHolder(TypedDict):
+    name: str
+    tss_node_id: NodeId
+    type: Annotated[str, one_of("API", "Cobo"), doc("`Cobo` for a service signer, `API` for any other node")]
+    online: bool
+    signer: bool
+    status: HolderStatusName
+    replacement_tss_node_id: NodeId | None
+
+
+class TSSKeyShareGroup(RootPubkey):
+    tss_key_share_group_id: str
+
+
+class KeyShareHolderGroup(TypedDict):
+    key_share_holder_group_id: Uuid
+    type: GroupTypeName
+    key_share_holders: list[KeyShareHolder]
+    participants: int
+    threshold: int
+    status: Annotated[str, one_of(*models.GroupStatus.values)]
+    created_timestamp: Timestamp
+    vault_id: Uuid
+    manifest_hash: Hash
+    epoch: Count
+    retired: bool
+    refresh_every_days: Annotated[Count | None, doc("Null if no Refresh is scheduled")]
+    next_refresh_timestamp: Timestamp | None
+    tss_key_share_groups: NotRequired[Annotated[list[TSSKeyShareGroup], doc("Absent while the group is new")]]
+
+
+class MadeKeyShareHolderGroup(KeyShareHolderGroup):
+    warnings: list[str]
+
+
+class GroupMembership(TypedDict):
+    """Another group in which a replaced node is a holder."""
+
+    vault_id: Uuid
+    vault_name: str
+    key_share_holder_group_id: Uuid
+    type: GroupTypeName
+    participants: int
+    threshold: int
+    retired: bool
+    status: HolderStatusName
+    advice: str
+
+
+class Policy(TypedDict):
+    vault_id: Uuid
+    policy: SignedDocument
+    policy_hash: Hash
+    canonical: Annotated[str, doc("The canonical text of the policy, which nodes hash")]
+
+
+class ApiKey(TypedDict):
+    name: str
+    curve_type: Annotated[str, one_of(*models.KeyCurve.values)]
+    key: str
+    callback_url: Annotated[str, doc("Always empty: Quorate has no API callbacks")]
+    valid_ips: list[str]
+    created_timestamp: Timestamp
+    updated_timestamp: Timestamp
+    expired_timestamp: Timestamp | None
+    role_scopes: Annotated[list[str], doc("Always empty: Quorate uses `scopes` instead")]
+    scopes: list[str]
