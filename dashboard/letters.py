@@ -19,7 +19,7 @@ from dashboard.selectors import open_votes
 from dashboard.sentences import sentence_of
 from dashboard.words import title
 from tss.models import State, Voter
-from tss.representation import page_of
+from tss.representation import request_url
 from webhooks import mail
 from wire.canonical import CanonicalError
 from wire.fields import WireError
@@ -147,7 +147,7 @@ def _message(email: Letter) -> EmailMessage:
         f"{sentence}\n\n"
         f"Request {request.id}, until {expiry}.\n"
         f"Digest {request.digest}\n\n"
-        f"{page_of(request)}\n\n"
+        f"{request_url(request)}\n\n"
         "The link only opens the page. Compare the digest with the one that your own node shows before you\n"
         "approve: this letter and that page could lie, your node checks for itself.\n"
     )

@@ -25,7 +25,7 @@ from tss.models import OPEN_STATES, Ceremony, Decision, RequestType, SignedBy, S
 from tss.reading.dossier import evidence, names_by_node
 from tss.reading.explain import explain
 from tss.reading.timeline import timeline
-from tss.representation import readable_tallies
+from tss.representation import tallies_or_empty
 from tss.requests.approvals import approvals_of
 from tss.responses import TimelineEntry
 from tss.votes import Tally, decisions_of
@@ -225,7 +225,7 @@ def meters(viewer: Viewer, request: TssRequest) -> tuple[Meter, ...]:
             tuple(ballot(node_id, tally) for node_id in tally.vote.node_ids),
             request.type,
         )
-        for tally in readable_tallies(request, decisions)
+        for tally in tallies_or_empty(request, decisions)
     )
 
 

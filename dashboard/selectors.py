@@ -28,7 +28,7 @@ from tss.models import (
     Voter,
 )
 from tss.nodes import backups
-from tss.representation import readable_tallies
+from tss.representation import tallies_or_empty
 from tss.votes import Tally, decisions_of
 from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
 from vaults.representation import online
@@ -100,7 +100,7 @@ def _of_viewer(viewer: Viewer, request: TssRequest) -> Waiting:
         sentence = sentence_of(request)
     except (CanonicalError, WireError):
         sentence = ""
-    return Waiting(request, sentence, readable_tallies(request), own_open_votes(viewer, request))
+    return Waiting(request, sentence, tallies_or_empty(request), own_open_votes(viewer, request))
 
 
 def own_open_votes(viewer: Viewer, request: TssRequest) -> tuple[Voter, ...]:

@@ -19,7 +19,7 @@ from rpc.models import Asked, RpcKey
 from tss.builders import Wish
 from tss.documents import intent_of
 from tss.models import OPEN_STATES, RequestType, State
-from tss.representation import page_of
+from tss.representation import request_url
 from tss.services import create_request, retry_request
 from vaults.api import denials
 from vaults.errors import ServiceError
@@ -196,9 +196,9 @@ def is_signed(asked: Asked) -> bool:
     # Told once: the same command asks anew.
     _close(asked)
     if request.state == State.REJECTED:
-        raise RpcError(REJECTED, f"User denied: request {request.id} was rejected. {page_of(request)}")
+        raise RpcError(REJECTED, f"User denied: request {request.id} was rejected. {request_url(request)}")
     raise RpcError(
-        FORBIDDEN, f"Request {request.id} is {request.state}: {request.state_reason}. {page_of(request)}"
+        FORBIDDEN, f"Request {request.id} is {request.state}: {request.state_reason}. {request_url(request)}"
     )
 
 
@@ -233,7 +233,7 @@ def still_waits(asked: Asked) -> RpcError:
         return _waits(asked, "Waits for approval")
     why = f"could not sign it ({request.state_reason})" if request.state == State.FAILED else "are at it"
     text = f"Request {request.id} is approved, and the holders' nodes {why}: see that they run, {_AGAIN}"
-    return RpcError(WAITS, f"{text} {page_of(request)}")
+    return RpcError(WAITS, f"{text} {request_url(request)}")
 
 
 def _waits(asked: Asked, why: str) -> RpcError:
@@ -241,7 +241,7 @@ def _waits(asked: Asked, why: str) -> RpcError:
     batch = intent_of(request.intent).sign
     notes = [*lasting.notes(batch)] if batch else []
     act = "Make it with one, then ask again." if lasting.LAPSES in notes else f"Approve it, {_AGAIN}"
-    return RpcError(WAITS, " ".join([f"{why}: request {request.id}.", *notes, act, page_of(request)]))
+    return RpcError(WAITS, " ".join([f"{why}: request {request.id}.", *notes, act, request_url(request)]))
 
 
 def learnt(call: Call, transaction_hash: str) -> None:

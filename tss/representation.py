@@ -27,7 +27,7 @@ def milliseconds(time: datetime) -> int:
     return (time - _EPOCH) // timedelta(milliseconds=1)
 
 
-def page_of(request: TssRequest) -> str:
+def request_url(request: TssRequest) -> str:
     """Return the URL of the request's dashboard page, where people review it and vote."""
     path = _path_template(get_script_prefix()).replace(_ID_PLACEHOLDER, request.id)
     return str(settings.QUORATE["SITE_URL"]) + path
@@ -39,7 +39,7 @@ def _path_template(prefix: str) -> str:
     return reverse("admin:request", args=[_ID_PLACEHOLDER])
 
 
-def represent(request: TssRequest) -> TSSRequest:
+def serialize_request(request: TssRequest) -> TSSRequest:
     """Serialize a request. Prefetch `approvals` and `voters` for a list, as `tss.selectors` does."""
     return {
         "tss_request_id": request.id,
@@ -61,7 +61,7 @@ def represent(request: TssRequest) -> TSSRequest:
         "approvals": _approvals(request),
         "replaces": request.replaces_id,
         "external_id": request.external_id or None,
-        "url": page_of(request),
+        "url": request_url(request),
     }
 
 
@@ -81,7 +81,7 @@ def _approvals(request: TssRequest) -> ApprovalSummary:
         "needed": request.approvals_needed,
         "received": len(received),
         "by": received,
-        "votes": [_vote(tally) for tally in readable_tallies(request, decisions)],
+        "votes": [_vote(tally) for tally in tallies_or_empty(request, decisions)],
     }
 
 
@@ -95,7 +95,7 @@ def _vote(tally: Tally) -> VoteCount:
     }
 
 
-def readable_tallies(request: TssRequest, decisions: Mapping[str, str] | None = None) -> tuple[Tally, ...]:
+def tallies_or_empty(request: TssRequest, decisions: Mapping[str, str] | None = None) -> tuple[Tally, ...]:
     """Return the vote tallies, or none if the stored documents are corrupt.
 
     A request with corrupt documents must still be able to end, and ending it serializes it.

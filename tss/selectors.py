@@ -24,7 +24,7 @@ def count_scope(group_id: uuid.UUID | str) -> str:
 
 
 def requests(organisation: Organisation) -> "QuerySet[TssRequest]":
-    """All requests with what tss.representation.represent reads."""
+    """All requests with what tss.representation.serialize_request reads."""
     rows = TssRequest.objects.filter(organisation=organisation)
     return rows.prefetch_related("approvals", "voters")
 

@@ -23,7 +23,7 @@ def endpoint(row: WebhookEndpoint) -> responses.WebhookEndpoint:
     }
 
 
-def facts(event: OutboxEvent) -> responses.EventFields:
+def event_fields(event: OutboxEvent) -> responses.EventFields:
     """Return the fields that an event has in deliveries, in lists and in the event stream."""
     version = event.resource_version
     return {
@@ -39,7 +39,7 @@ def facts(event: OutboxEvent) -> responses.EventFields:
 
 def payload(event: OutboxEvent, url: str) -> responses.WebhookPayload:
     """Return the body of a delivery, which is the same in every attempt."""
-    return {**facts(event), "url": url}
+    return {**event_fields(event), "url": url}
 
 
 def event(row: Delivery) -> responses.WebhookEvent:

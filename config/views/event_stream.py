@@ -31,7 +31,7 @@ from vaults.models import ApiKey
 from vaults.scopes import allowed
 from webhooks import feed
 from webhooks.models import OutboxEvent
-from webhooks.representation import facts
+from webhooks.representation import event_fields
 
 LAST_EVENT_HEADER = "Last-Event-ID"
 _SCOPE = "webhook.read"
@@ -182,7 +182,7 @@ async def _stream(reader: Reader, slot: StreamSlot) -> AsyncIterator[str]:
 def signed(event: OutboxEvent, *, previous: int, client: str) -> str:
     """The event as it goes out; previous: the number of the one before it here, or where the stream began;
     client: see key_known_to."""
-    body = json.dumps({**facts(event), "previous": previous}, separators=(",", ":"))
+    body = json.dumps({**event_fields(event), "previous": previous}, separators=(",", ":"))
     timestamp = str(time.time_ns() // 1_000_000)
     signature = sign_answer(key_known_to(client), body.encode(), timestamp)
     data = json.dumps({"body": body, "timestamp": timestamp, "signature": signature}, separators=(",", ":"))

@@ -24,7 +24,7 @@ from vaults.api.async_view import AsyncView
 from vaults.api.authentication import KEY_HEADER, NONCE_HEADER, SIGNATURE_HEADER
 from vaults.api.base import STATUS
 from vaults.api.errors import Answer
-from vaults.api.operations import Operation, Parameter, Schema, ref
+from vaults.api.operations import TEXT, Operation, Parameter, Schema, ref
 from vaults.api.replay import IDEMPOTENCY_HEADER
 from vaults.errors import STATUS as ERROR_STATUS
 from vaults.errors import ErrorCode
@@ -150,29 +150,20 @@ def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Sc
         result["description"] = description
     responses: dict[str, Any] = {str(status): _success_response(method, operation, response_schemas)}
     if method == "GET" and not operation.stream:
-        parameters.append(
-            _header_parameter("If-None-Match", "The ETag of a response that the client has cached")
-        )
+        parameters.append(_header("If-None-Match", "The ETag of a response that the client has cached"))
         responses["304"] = {
             "description": "The cached response is still valid",
             "headers": _header_refs("ETag"),
         }
     if operation.stream:
-        parameters.append(
-            _header_parameter("Last-Event-ID", "The sequence number of the last event received")
-        )
+        parameters.append(_header("Last-Event-ID", "The sequence number of the last event received"))
     if operation.waits_until:
         parameters.append(
-            _header_parameter(patience.HEADER, f"`wait=20`: wait up to 20 s, until {operation.waits_until}")
+            _header(patience.HEADER, f"`wait=20`: wait up to 20 s, until {operation.waits_until}")
         )
     if method in ("POST", "PUT"):
         parameters.append(
-            {
-                **_header_parameter(
-                    IDEMPOTENCY_HEADER, "Identifies the request across retries with new signatures"
-                ),
-                "schema": _IDEMPOTENCY_KEY,
-            }
+            _header(IDEMPOTENCY_HEADER, "Identifies the request across new signatures", _IDEMPOTENCY_KEY)
         )
     if operation.body is not None:
         result["requestBody"] = {
@@ -257,8 +248,8 @@ def _header_refs(*names: str) -> dict[str, Any]:
     return {name: {"$ref": f"#/components/headers/{name}"} for name in names}
 
 
-def _header_parameter(name: str, description: str) -> dict[str, Any]:
-    return {"name": name, "in": "header", "description": description, "schema": {"type": "string"}}
+def _header(name: str, description: str, schema: Schema = TEXT) -> dict[str, Any]:
+    return {"name": name, "in": "header", "description": description, "schema": schema}
 
 
 def _path_parameter(name: str) -> dict[str, Any]:
@@ -278,6 +269,5 @@ def _query_parameter(parameter: Parameter) -> dict[str, Any]:
 
 def _operation_id(path: str, method: str) -> str:
     """Return the name that generated clients use, such as get_requests_tss_request_id_explain."""
-    return "_".join(
-        [method.lower(), *re.findall(r"\w+", _PATH_PARAMETER.sub(r"\1", path).removeprefix("/v2"))]
-    )
+    words = re.findall(r"\w+", _PATH_PARAMETER.sub(r"\1", path).removeprefix("/v2"))
+    return "_".join([method.lower(), *words])

@@ -13,7 +13,7 @@ from tss import jobs
 from tss.errors import ItemRefused
 from tss.jobs import JobKind
 from tss.models import Approval, Refusal, RequestEvent, TssRequest
-from tss.representation import milliseconds, represent
+from tss.representation import milliseconds, serialize_request
 from tss.requests import decisions
 from webhooks.models import OutboxEvent
 from wire.fields import WireError
@@ -39,11 +39,13 @@ def test_every_holder_must_approve(site: Site) -> None:
     for position, signer in enumerate(site.signers, start=1):
         assert fresh(request).state == "AwaitingApproval"
         signer.decide(request)
-        assert represent(fresh(request))["approvals"]["received"] == position
+        assert serialize_request(fresh(request))["approvals"]["received"] == position
     assert fresh(request).state == "Approved"
     assert OutboxEvent.objects.filter(type="quorate.approval.approved").count() == len(site.signers)
     assert jobs.due() == [(JobKind.START_CEREMONY, request.id)]
-    assert represent(fresh(request))["approvals"]["by"] == sorted(signer.node_id for signer in site.signers)
+    assert serialize_request(fresh(request))["approvals"]["by"] == sorted(
+        signer.node_id for signer in site.signers
+    )
 
 
 def test_exact_repeat_changes_nothing(site: Site) -> None:
@@ -78,7 +80,7 @@ def test_an_approval_and_its_withdrawal_in_one_call(site: Site) -> None:
     assert decisions.take([(alice.row, value) for value in values]) == {}
     assert [row.decision for row in Approval.objects.all()] == ["withdraw"]
     alice.decide(request, "withdraw")
-    assert represent(fresh(request))["approvals"]["received"] == 0
+    assert serialize_request(fresh(request))["approvals"]["received"] == 0
 
 
 def test_one_rejection_ends_the_request(site: Site) -> None:

@@ -14,7 +14,7 @@ from tss import jobs
 from tss.errors import Stale
 from tss.jobs import JobKind
 from tss.models import RequestEvent, State, TssRequest
-from tss.representation import compatible_status, represent
+from tss.representation import compatible_status, serialize_request
 from tss.requests.approvals import approvals_of
 from tss.requests.lifecycle import TRANSITIONS, note, transition, with_all, with_fresh
 from vaults.errors import ErrorCode, ServiceError
@@ -114,9 +114,9 @@ def test_what_its_holders_have_proved_happens_in_every_state(site: Site) -> None
 def test_a_failure_says_whether_a_retry_can_help(site: Site) -> None:
     request = in_state(site, "Running")
     transition(request=request, to=State.FAILED, actor=SYSTEM, retryable=True)
-    assert represent(fresh(request))["retryable"] is True
+    assert serialize_request(fresh(request))["retryable"] is True
     transition(request=request, to=State.APPROVED, actor=SYSTEM)
-    assert represent(fresh(request))["retryable"] is False
+    assert serialize_request(fresh(request))["retryable"] is False
 
 
 def test_leaving_approved_ends_its_job(site: Site) -> None:
@@ -277,7 +277,7 @@ def test_events_for_consumers(site: Site, path: list[str], types: list[str]) -> 
     assert [event.type for event in events] == [f"wallets.mpc.tss_request.{name}" for name in types]
     last = events.last()
     assert last is not None
-    assert last.data == {"data_type": "TSSRequest", **represent(fresh(request))}
+    assert last.data == {"data_type": "TSSRequest", **serialize_request(fresh(request))}
 
 
 def test_types_that_the_vendor_does_not_know_have_events_of_their_own(site: Site) -> None:

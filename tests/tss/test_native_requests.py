@@ -29,7 +29,7 @@ from tss import selectors
 from tss.ceremonies import supervisor
 from tss.jobs import JobKind
 from tss.models import TssRequest
-from tss.representation import represent
+from tss.representation import serialize_request
 from vaults import services
 from vaults.api.pagination import page_without_total
 from vaults.scopes import ALL_SCOPES
@@ -352,7 +352,7 @@ def test_a_list_costs_the_same_however_long_it_is(world: World) -> None:
         with CaptureQueriesContext(
             connection,
         ) as captured:
-            page_without_total(rows, Query(), shape=represent)  # type: ignore[arg-type]
+            page_without_total(rows, Query(), shape=serialize_request)  # type: ignore[arg-type]
         return len(captured)
 
     before = queries()

@@ -19,7 +19,7 @@ from tss.errors import ItemRefused
 from tss.models import Approval, TssRequest
 from tss.nodes import cards, inbox
 from tss.reading.explain import explain
-from tss.representation import represent
+from tss.representation import serialize_request
 from tss.requests import decisions
 from tss.requests.passkey_votes import vote
 from vaults.actors import Actor
@@ -58,7 +58,7 @@ def told(signer: Signer, *known: str, **passkeys: str) -> inbox.News:
 
 
 def by(request: TssRequest) -> list[str]:
-    return list(represent(fresh(request))["approvals"]["by"])
+    return list(serialize_request(fresh(request))["approvals"]["by"])
 
 
 @pytest.mark.parametrize("passkey_first", [True, False])

@@ -15,7 +15,7 @@ from tss import jobs, selectors, services, tasks
 from tss.documents import intent_of, manifest_of
 from tss.jobs import JobKind
 from tss.models import TssRequest
-from tss.representation import milliseconds, represent
+from tss.representation import milliseconds, serialize_request
 from tss.requests import lifecycle
 from tss.services import creation, ending
 from vaults import services as vaults
@@ -49,7 +49,7 @@ def test_new_request(site: Site) -> None:
         map(milliseconds, (request.created_at, request.expires_at))
     )
     assert (intent.requester.kind, intent.requester.api_key) == ("robot", site.actor.api_key.public_key)  # type: ignore[union-attr]
-    shown = represent(request)
+    shown = serialize_request(request)
     assert (shown["status"], shown["description"]) == ("PendingKeyHolderConfirmation", "First key")
     ids = [signer.node_id for signer in site.signers]
     vote = {"side": "target", "needed": 3, "received": 0, "by": [], "of": ids}

@@ -17,7 +17,7 @@ from tss.documents import intent_of
 from tss.errors import ItemRefused
 from tss.jobs import JobKind
 from tss.models import Approval, TssRequest
-from tss.representation import represent
+from tss.representation import serialize_request
 from tss.requests import decisions
 from vaults.actors import Actor
 from vaults.models import Group
@@ -55,7 +55,7 @@ def test_both_votes_must_be_won(keyed: Site, request_: TssRequest) -> None:
     for signer in (a, dora, erin):
         signer.decide(request_)
         assert state(request_) == "AwaitingApproval"
-    votes = represent(fresh(request_))["approvals"]["votes"]
+    votes = serialize_request(fresh(request_))["approvals"]["votes"]
     assert [(vote["side"], vote["received"], vote["needed"]) for vote in votes] == [
         ("source", 1, 2),
         ("target", 2, 2),
@@ -65,7 +65,7 @@ def test_both_votes_must_be_won(keyed: Site, request_: TssRequest) -> None:
     # R21: one more source holder, who may stand in for another in a later attempt.
     b.decide(request_)
     assert state(request_) == "Approved"
-    assert represent(fresh(request_))["approvals"]["votes"][0]["received"] == 3
+    assert serialize_request(fresh(request_))["approvals"]["votes"][0]["received"] == 3
 
 
 def test_r21_source_holder_may_approve_while_it_runs(keyed: Site, request_: TssRequest) -> None:
@@ -106,7 +106,7 @@ def test_p01_replayed_approval_counts_once(keyed: Site, request_: TssRequest) ->
     for _ in range(3):
         decisions.decide(node=keyed.signers[0].row, value=value)
     assert fresh(request_).version == 1
-    assert represent(fresh(request_))["approvals"]["received"] == 1
+    assert serialize_request(fresh(request_))["approvals"]["received"] == 1
 
 
 def test_p02_approval_of_another_request_is_refused_with_an_alarm(keyed: Site, request_: TssRequest) -> None:
@@ -126,7 +126,7 @@ def test_p03_one_vote_a_holder(keyed: Site, request_: TssRequest) -> None:
     a.decide(request_)
     assert refused(a, a.decision(request_, time=a.decision(request_)["time"] + 1)) == "already_decided"
     assert refused(a, a.decision(request_, "reject")) == "already_decided"
-    assert represent(fresh(request_))["approvals"]["received"] == 1
+    assert serialize_request(fresh(request_))["approvals"]["received"] == 1
 
 
 @pytest.mark.parametrize("decision", ["approve", "reject", "withdraw"])
@@ -140,7 +140,7 @@ def test_p05_decision_after_the_expiry(keyed: Site, request_: TssRequest, decisi
 def test_p05_decision_at_the_last_moment(keyed: Site, request_: TssRequest) -> None:
     TssRequest.objects.filter(pk=request_.pk).update(expires_at=timezone.now() + timedelta(seconds=30))
     keyed.signers[0].decide(request_)
-    assert represent(fresh(request_))["approvals"]["received"] == 1
+    assert serialize_request(fresh(request_))["approvals"]["received"] == 1
 
 
 def test_p08_who_has_no_vote(keyed: Site, request_: TssRequest, recovery_group: Group) -> None:
@@ -205,7 +205,7 @@ def test_p15_withdrawal_takes_an_approval_back(keyed: Site, request_: TssRequest
     a.decide(request_, "withdraw", reason="wrong key")
     stored = fresh(request_)
     assert stored.state == "AwaitingApproval"
-    assert represent(stored)["approvals"]["received"] == 0
+    assert serialize_request(stored)["approvals"]["received"] == 0
     # R13: for this digest it binds for ever.
     assert refused(a, a.decision(request_)) == "already_decided"
     for signer in (b, c, *keyed.others):
@@ -341,4 +341,4 @@ def test_p18_second_valid_signature_is_not_counted_again(keyed: Site, request_: 
     a.decide(request_)
     again = a.decision(request_, reason="once more")
     assert refused(a, again) == "already_decided"
-    assert represent(fresh(request_))["approvals"]["votes"][0]["received"] == 1
+    assert serialize_request(fresh(request_))["approvals"]["votes"][0]["received"] == 1

@@ -167,7 +167,7 @@ def test_a_fault_while_it_waits_does_not_deny_what_was_made(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     answer = world.held(world.asking())
-    monkeypatch.setattr(native, "_whole", None)
+    monkeypatch.setattr(native, "_load_request", None)
     world.sign()
     reply = answer.result(PATIENCE)
     assert (reply.status, reply.json["tss_request_id"]) == (201, newest().id)
@@ -175,7 +175,7 @@ def test_a_fault_while_it_waits_does_not_deny_what_was_made(
 
 def test_an_error_does_not_wait(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     assert world.at_once(world.reading(TssRequest(id="1"))).status == 404
-    monkeypatch.setattr(native, "_noted", None)
+    monkeypatch.setattr(native, "_serialize_with_notes", None)
     assert world.at_once(world.asking()).status == 500
     assert not TssRequest.objects.filter(type="Sign").exists()
 

@@ -15,7 +15,7 @@ from tss.ceremonies import signatures
 from tss.documents import intent_of
 from tss.models import OPEN_STATES, RequestType, TssRequest
 from tss.reading import dossier, explain, timeline
-from tss.representation import represent
+from tss.representation import serialize_request
 from tss.requests.lifecycle import end_key
 from vaults.api.base import ApiView, Call
 from vaults.api.body import Body
@@ -56,7 +56,7 @@ class VaultRequestListView(ApiView):
     def answer_get(self, call: Call, **ids: str) -> responses.RequestPage:
         vault = require_vault(call, ids["vault_id"])
         rows = filters.apply_filters(selectors.requests(call.organisation).filter(vault=vault), call)
-        return page_without_total(rows, call, shape=represent, order=filters.parse_order(call))
+        return page_without_total(rows, call, shape=serialize_request, order=filters.parse_order(call))
 
     @Operation(
         "mpc_key_group.create",
@@ -120,7 +120,7 @@ class RequestListView(ApiView):
             vaults = [get_vault(organisation=call.organisation, vault_id=str(id)) for id in vault_ids]
             rows = rows.filter(vault__in=vaults)
         return page_without_total(
-            filters.apply_filters(rows, call), call, shape=represent, order=filters.parse_order(call)
+            filters.apply_filters(rows, call), call, shape=serialize_request, order=filters.parse_order(call)
         )
 
 
@@ -147,7 +147,7 @@ def _load_request(call: Call, request_id: str) -> tuple[responses.TSSRequest, bo
     request = selectors.get_request(organisation=call.organisation, request_id=request_id)
     ended = request.state not in OPEN_STATES
     if request.type != RequestType.SIGN:
-        return represent(request), ended
+        return serialize_request(request), ended
     stored = signatures.represent(request)
     # The decoders in `wire` build these entries, and `wire` cannot import the response type.
     signed = cast(list[responses.Signed], signatures.signed(request, stored))
@@ -161,7 +161,7 @@ def _wait(call: Call, request_id: str) -> None:
 def _serialize_with_notes(request: TssRequest) -> responses.TSSRequest:
     """Serialize a request with the notes that the requester of a signature should read before the vote."""
     batch = intent_of(request.intent).sign
-    result = represent(request)
+    result = serialize_request(request)
     if batch:
         result["notes"] = [*lasting.notes(batch)]
     return result
@@ -222,13 +222,13 @@ class EvidenceView(ApiView):
 class RequestCancelView(ApiView):
     @Operation("mpc_key_group.delete", "Cancel a request", "Requests")
     def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
-        return represent(services.cancel_request(actor=call.actor, request=_get_request(call, ids)))
+        return serialize_request(services.cancel_request(actor=call.actor, request=_get_request(call, ids)))
 
 
 class RequestRetryView(ApiView):
     @Operation("mpc_key_group.create", "Retry a failed request", "Requests")
     def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
-        return represent(services.retry_request(actor=call.actor, request=_get_request(call, ids)))
+        return serialize_request(services.retry_request(actor=call.actor, request=_get_request(call, ids)))
 
 
 class RequestReplaceView(ApiView):
@@ -249,7 +249,7 @@ class RequestReplaceView(ApiView):
             external_id=external_id,
             signed_call=call.credential.call if external_id else None,
         )
-        return represent(replacement)
+        return serialize_request(replacement)
 
 
 def _get_request(call: Call, ids: dict[str, str]) -> TssRequest:

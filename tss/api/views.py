@@ -3,7 +3,7 @@
 from tss import responses, selectors, services
 from tss.builders.wish import COMPATIBLE, Wish
 from tss.models import COMPATIBLE_TYPES, RequestType, TssRequest
-from tss.representation import represent
+from tss.representation import serialize_request
 from vaults.api.base import ApiView, Call
 from vaults.api.body import Body
 from vaults.api.operations import UUID, Operation, Parameter, ref
@@ -38,7 +38,7 @@ class CompatibleRequestListView(ApiView):
             raise invalid("key_share_holder_group_id", "must be a UUID")
         group = get_group(vault=vault, group_id=group_id)
         rows = selectors.compatible_requests(vault=vault, group_id=group.id)
-        return page(rows, call, total=selectors.number_of_group(group.id), shape=represent)
+        return page(rows, call, total=selectors.number_of_group(group.id), shape=serialize_request)
 
     @Operation("mpc_key_group.create", "Create a TSS request", "TSS requests", body=ref("NewTSSRequest"))
     def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
@@ -58,13 +58,13 @@ class CompatibleRequestListView(ApiView):
             description=parse_description(body),
             accept_overlap=body.boolean("accept_overlap"),
         )
-        return represent(services.create_request(params))
+        return serialize_request(services.create_request(params))
 
 
 class CompatibleRequestDetailView(ApiView):
     @Operation("mpc_key_group.read", "Get a TSS request", "TSS requests")
     def answer_get(self, call: Call, **ids: str) -> responses.TSSRequest:
-        return represent(_get_request(call, ids))
+        return serialize_request(_get_request(call, ids))
 
 
 class CompatibleRequestCancelView(ApiView):
@@ -72,7 +72,7 @@ class CompatibleRequestCancelView(ApiView):
     def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
         cancelled = services.cancel_request(actor=call.actor, request=_get_request(call, ids))
         # Cobo responds to a cancellation with Success. `state` and every later read show the real status.
-        return {**represent(cancelled), "status": "Success"}
+        return {**serialize_request(cancelled), "status": "Success"}
 
 
 def parse_description(body: Body) -> str:

@@ -19,7 +19,7 @@ from tss.models import (
     TssRequest,
 )
 from tss.proofs import certificates, to_base64
-from tss.representation import milliseconds, represent
+from tss.representation import milliseconds, serialize_request
 from tss.requests.approvals import approvals_of
 from tss.requests.flags import flags
 from vaults.errors import wrong_state
@@ -116,7 +116,7 @@ def approvals(request: TssRequest) -> responses.Approvals:
     flagged = {node_id: flag["code"] for flag in flags(request) for node_id in flag["node_ids"]}
     return {
         "digest": request.digest,
-        **represent(request)["approvals"],
+        **serialize_request(request)["approvals"],
         "decisions": [
             {
                 "name": names.get(row.node_id, ""),

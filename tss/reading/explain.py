@@ -13,7 +13,7 @@ from tss.documents import intent_of, names_of
 from tss.models import Ceremony, CeremonyState, Evidence, Refusal, RequestType, SignedBy, State, TssRequest
 from tss.nodes import reconcile
 from tss.reading.dossier import names_by_node
-from tss.representation import milliseconds, readable_tallies
+from tss.representation import milliseconds, tallies_or_empty
 from tss.requests.flags import flags
 from tss.requests.obstacles import must_go_on, obstacle
 from tss.responses import Explanation, RetryPlan, WaitReason, WaitReasonDetails
@@ -76,7 +76,7 @@ def _awaiting(request: TssRequest) -> _Answer:
     if problem := obstacle(request):
         waiting.append(_reason("obstacle", problem))
     missing: dict[str, None] = {}
-    for tally in readable_tallies(request):
+    for tally in tallies_or_empty(request):
         open_ids = [node_id for node_id in tally.counting if node_id not in tally.received]
         if not tally.won:
             missing |= dict.fromkeys(open_ids)

@@ -22,7 +22,7 @@ from runtime.together import Kind, Writing, alteration, insertion, new, together
 from tss import jobs
 from tss.errors import Stale
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
-from tss.representation import compatible_status, represent
+from tss.representation import compatible_status, serialize_request
 from tss.requests import approvals
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -361,7 +361,7 @@ def _emit(request: TssRequest, what: str) -> None:
     outbox.emit(
         organisation_id=str(request.organisation_id),
         type=f"{family}.tss_request.{what}",
-        data={"data_type": "TSSRequest", **represent(request)},
+        data={"data_type": "TSSRequest", **serialize_request(request)},
         resource_version=request.version,
     )
 
