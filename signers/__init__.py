@@ -1,7 +1,7 @@
-"""The signer node: a program that a holder runs on its own machine.
+"""The signer node: the program that each holder runs on their own machine.
 
-It keeps an identity and key shares, checks every request for itself and talks outbound only. Imports `mpc`
-and `wire`, never the coordinator.
+A node stores an identity and key shares, verifies every request for itself and makes only outbound
+connections. It imports `mpc` and `wire`, and never the coordinator's code.
 """
 
 from product import VERSION

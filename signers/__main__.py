@@ -1,4 +1,4 @@
-"""python -m signers: the signer node's command line."""
+"""Entry point for `python -m signers`, the command line of the signer node."""
 
 import product
 from signers.cli import main

@@ -1,4 +1,7 @@
-"""What a node says when it will not or cannot do something. Codes are stable; messages hold no secret."""
+"""Exceptions of the signer node, and helpers that format text for error messages.
+
+Error codes are stable. Error messages never contain a secret.
+"""
 
 import unicodedata
 from collections.abc import Iterator
@@ -12,11 +15,11 @@ from wire.scripts import is_visible
 
 
 def plain(text: str, limit: int = 1 << 15) -> str:
-    """Text of others as part of one line for a terminal, a log or a database.
+    """Return untrusted `text` as at most `limit` characters that are safe in a terminal, log or database.
 
-    What is not visible becomes "?": control characters, line breaks, marks that change the writing direction
-    and empty letters could make a screen show something else than what it says. NFC, so that it has a JSON
-    form (R8).
+    Every invisible character becomes "?", because control characters, line breaks, direction marks and blank
+    letters could make a screen display something other than the real text. The result is normalized to NFC,
+    so that it can be encoded as canonical JSON (R8).
     """
     if text.isascii() and text.isprintable():
         return text[:limit]
@@ -25,22 +28,27 @@ def plain(text: str, limit: int = 1 << 15) -> str:
 
 
 class NodeError(Exception):
-    """The node cannot go on with what its operator asked for; `code` is stable, the message says what to
-    do."""
+    """An error that stops the node from doing what its operator requested.
+
+    `code` is stable, and `message` tells the operator what to do.
+    """
 
     def __init__(self, code: str, message: str) -> None:
-        # Messages quote what others wrote: a peer's reason, the coordinator's answer.
+        # Messages may quote untrusted text, such as a peer's reason or a response from the coordinator.
         self.code, self.message = plain(code, 64), plain(message)
         super().__init__(self.message)
 
 
 class Refusal(NodeError):
-    """The node will not take part in a request; the coordinator is told code and message."""
+    """The node's refusal to take part in a request. Its code and message are sent to the coordinator."""
 
 
 class SessionAbort(NodeError):
-    """A running ceremony must end; `blamed` is the index of the participant at fault or 0, `proof` what it
-    signed (wire.abort)."""
+    """An error that ends a running ceremony.
+
+    `blamed` is the index of the participant at fault, or 0 if nobody can be blamed. `proof` contains the
+    messages that this participant signed (see `wire.abort`).
+    """
 
     def __init__(self, code: str, message: str, blamed: int = 0, proof: tuple[bytes, ...] = ()) -> None:
         super().__init__(code, message)
@@ -68,7 +76,7 @@ def contained() -> Iterator[None]:
 
 
 def utc(milliseconds: int) -> str:
-    """A moment for people; milliseconds: Unix time."""
+    """Format a Unix time in milliseconds as a readable date and time in UTC."""
     try:
         return datetime.fromtimestamp(milliseconds / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     except (OverflowError, ValueError, OSError):

@@ -1,4 +1,4 @@
-"""Files that people save and give to a node: read in one way, whatever they are for."""
+"""Functions that read the files which an operator gives to a node, with the same rules for every file."""
 
 import os
 import stat
@@ -13,7 +13,10 @@ _MAX_PRIVATE_BYTES = 1 << 12
 
 
 def read_file(path: Path, limit: int = _MAX_BYTES) -> bytes:
-    """A file that an operator was given, cut off one byte after `limit`. Raises NodeError unreadable."""
+    """Return at most `limit` + 1 bytes of a file, so that the caller can detect one that is too large.
+
+    Raises NodeError `unreadable`.
+    """
     try:
         with path.open("rb") as file:
             return file.read(limit + 1)
@@ -22,11 +25,14 @@ def read_file(path: Path, limit: int = _MAX_BYTES) -> bytes:
 
 
 def read_private(path: Path) -> bytes:
-    """The beginning of a file that only its owner can read. Raises NodeError file_not_private,
-    file_unreadable."""
+    """Return the first 4 KiB of a file, after checking that only its owner has access to it.
+
+    Raises NodeError `file_not_private` or `file_unreadable`.
+    """
     try:
         with path.open("rb") as file:
-            # The mode of the open file, not of the path: nobody can swap it in between.
+            # Check the mode of the open file instead of the path, so that nobody can swap the file in
+            # between.
             mode = stat.S_IMODE(os.fstat(file.fileno()).st_mode)
             if mode & 0o077:
                 raise NodeError("file_not_private", f"{path.name} can be read by others: chmod 600 it")
@@ -36,7 +42,10 @@ def read_private(path: Path) -> bytes:
 
 
 def text_of(data: bytes, name: str) -> str:
-    """The text in a file, without a byte order mark; name: for errors. Raises NodeError bad_encoding."""
+    """Decode a file's content as text, without its byte order mark.
+
+    `name` identifies the file in error messages. Raises NodeError `bad_encoding`.
+    """
     try:
         return read_text(data)
     except TypedError as error:
@@ -44,12 +53,15 @@ def text_of(data: bytes, name: str) -> str:
 
 
 def read_json(path: Path, limit: int = _MAX_BYTES) -> Json:
-    """A JSON file that an operator was given. Raises NodeError unreadable; CanonicalError."""
+    """Read and parse a JSON file. Raises NodeError `unreadable`, or CanonicalError."""
     return parse_json(read_file(path, limit), max_bytes=limit)
 
 
 def lines_of(data: bytes, name: str) -> list[bytes]:
-    """As `text_of`, of a file that has ASCII lines and may be large: none is empty."""
+    """Return the non-empty lines of an ASCII file, which may be large.
+
+    `name` identifies the file in error messages. Raises NodeError `bad_encoding`.
+    """
     try:
         return read_lines(data)
     except TypedError as error:

@@ -1,6 +1,7 @@
-"""The keys of hierarchical wallets that are no children of ours: hardened ones, and those of a mnemonic.
+"""HD wallet derivation for imported keys: mnemonics and hardened paths, which threshold keys do not have.
 
-BIP 39 gives the seed of the words, BIP 32 the keys of secp256k1 below it, SLIP-0010 those of Ed25519.
+BIP 39 turns a mnemonic into a seed. BIP 32 derives secp256k1 keys from the seed, and SLIP-0010 derives
+Ed25519 keys.
 """
 
 import hashlib
@@ -20,7 +21,7 @@ _LENGTHS = (12, 15, 18, 21, 24)
 
 
 def is_mnemonic(words: Sequence[str]) -> bool:
-    """Whether words are in one of BIP 39's lists, with a good checksum."""
+    """Return whether `words` come from one of the BIP 39 word lists and have a valid checksum."""
     text = " ".join(words)
     return len(words) in _LENGTHS and any(
         Mnemonic(language).check(text) for language in Mnemonic.list_languages()
@@ -28,30 +29,36 @@ def is_mnemonic(words: Sequence[str]) -> bool:
 
 
 def seed_of(words: Sequence[str]) -> bytes:
-    """The 64 bytes behind a mnemonic without a passphrase."""
+    """Return the 64-byte BIP 39 seed of a mnemonic that has no passphrase."""
     text = unicodedata.normalize("NFKD", " ".join(words))
     return hashlib.pbkdf2_hmac("sha512", text.encode(), b"mnemonic", 2048)
 
 
 def parse_path(text: str) -> tuple[int, ...]:
-    """ "m/44h/0" as (44 + 2^31, 0). Raises ValueError."""
-    root, *written = text.split("/")
-    found = [_STEP.fullmatch(step) for step in written]
-    steps = [(int(each[1]), bool(each[2])) for each in found if each]
-    if root not in ("m", "M") or len(steps) != len(found) or any(step >= HARDENED for step, _ in steps):
+    """Parse a derivation path that may have hardened steps. Raises ValueError.
+
+    For example, "m/44h/0" becomes (44 + 2^31, 0).
+    """
+    root, *parts = text.split("/")
+    matches = [_STEP.fullmatch(step) for step in parts]
+    steps = [(int(match[1]), bool(match[2])) for match in matches if match]
+    if root not in ("m", "M") or len(steps) != len(matches) or any(step >= HARDENED for step, _ in steps):
         raise ValueError("no path")
     return tuple(step + HARDENED * hardened for step, hardened in steps)
 
 
 def master_key(seed: bytes) -> ExtendedPrivateKey:
-    """BIP 32, "Master key generation"."""
+    """Derive the secp256k1 master key from a seed (BIP 32, "Master key generation")."""
     digest = hmac.digest(b"Bitcoin seed", seed, hashlib.sha512)
     public = SECP256K1.base_multiply(digest[:32]).encoded
     return ExtendedPrivateKey(ExtendedPublicKey(SECP256K1.name, public, digest[32:]), digest[:32])
 
 
 def descendant(key: ExtendedPrivateKey, path: Sequence[int]) -> ExtendedPrivateKey:
-    """The key along a path, of which secp256k1 alone has hardened steps. Raises InvalidParameters."""
+    """Derive the private key at `path` below `key`.
+
+    Hardened steps are supported only on secp256k1. Raises InvalidParameters.
+    """
     for step in path:
         is_hardened = step >= HARDENED and key.public.curve == SECP256K1.name
         key = _hardened_child(key, step) if is_hardened else key.child(step)
@@ -59,7 +66,10 @@ def descendant(key: ExtendedPrivateKey, path: Sequence[int]) -> ExtendedPrivateK
 
 
 def ed25519_seed(seed: bytes, path: Sequence[int]) -> bytes:
-    """The seed of an Ed25519 key along a path of hardened steps. Raises ValueError for any other."""
+    """Derive the seed of the Ed25519 key at `path` (SLIP-0010).
+
+    Raises ValueError if a step is not hardened.
+    """
     if any(step < HARDENED for step in path):
         raise ValueError("Ed25519 has hardened steps only")
     digest = hmac.digest(b"ed25519 seed", seed, hashlib.sha512)
@@ -70,11 +80,11 @@ def ed25519_seed(seed: bytes, path: Sequence[int]) -> bytes:
 
 
 def _hardened_child(key: ExtendedPrivateKey, step: int) -> ExtendedPrivateKey:
-    """BIP 32, CKDpriv."""
+    """Derive a hardened child of a secp256k1 key (BIP 32, CKDpriv)."""
     parent = key.public
     message = b"\x00" + key.secret + step.to_bytes(4, "big")
     digest = hmac.digest(parent.chain_code, message, hashlib.sha512)
     secret = SECP256K1.scalar_add(SECP256K1.parse_scalar(digest[:32]), key.secret)
     public = SECP256K1.base_multiply(secret).encoded
-    place = (parent.depth + 1, parent.fingerprint(), step)
-    return ExtendedPrivateKey(ExtendedPublicKey(SECP256K1.name, public, digest[32:], *place), secret)
+    position = (parent.depth + 1, parent.fingerprint(), step)
+    return ExtendedPrivateKey(ExtendedPublicKey(SECP256K1.name, public, digest[32:], *position), secret)

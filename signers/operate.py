@@ -1,4 +1,4 @@
-"""Running a node as a process: one per state folder, stopped by SIGTERM or SIGINT, no core dumps."""
+"""The node's process: one instance per state folder, shutdown on SIGTERM or SIGINT, and no core dumps."""
 
 import gc
 import logging
@@ -22,20 +22,22 @@ log = logging.getLogger("quorate.node")
 
 
 class Stopped(BaseException):
-    """A signal asked the node to stop. Safe anywhere: an unfinished transaction rolls back, as after a kill
-    (R23)."""
+    """The exception that SIGTERM and SIGINT raise to stop the node.
+
+    It is safe at any point, because an unfinished transaction rolls back just as it does after a kill (R23).
+    """
 
 
 def forbid_core_dumps() -> None:
-    """A crash must not write shares to a file."""
+    """Disable core dumps, so that a crash cannot write key shares to a file."""
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
 
 
 def log_to_stderr() -> None:
-    """How every process of a node logs."""
-    # The format shows none of these, and looking them up took half the time of a line.
+    """Configure logging to stderr in the format that all node processes use."""
+    # The format uses none of these fields, and looking them up took half the time of logging a line.
     logging.logThreads = logging.logProcesses = logging.logMultiprocessing = False
-    logging._srcfile = None  # as "Optimization" in Python's Logging HOWTO says
+    logging._srcfile = None  # See "Optimization" in Python's Logging HOWTO.
     logging.basicConfig(
         stream=sys.stderr,
         level=logging.INFO,
@@ -45,19 +47,24 @@ def log_to_stderr() -> None:
 
 
 def run_node(store: Store, secret: Secret, state_dir: Path) -> None:
-    """Serve requests until stopped. Raises NodeError already_running, and what unlocking raises."""
+    """Unlock the node and process requests until it is stopped.
+
+    Raises NodeError `already_running`, or the errors of `Node.unlock`.
+    """
     with serving(store, state_dir):
         node = Node.unlock(store, secret, state_dir)
         log.info("event=started node=%s software=%s", node.identity.node_id, __version__)
-        # The program itself lives as long as the process: no collection need go through it again.
+        # The objects created so far live as long as the process, so the garbage collector can skip them.
         gc.freeze()
         node.run(time.sleep)
 
 
 @contextmanager
 def serving(store: Store, state_dir: Path) -> Iterator[None]:
-    """Be the one process that serves this folder; a signal ends the block. Raises NodeError
-    already_running."""
+    """Run the block as the only process of this node, with logging and a PID file.
+
+    SIGTERM or SIGINT ends the block cleanly. Raises NodeError `already_running`.
+    """
     log_to_stderr()
     if not store.database.lock():
         raise NodeError("already_running", "another process runs this node")
@@ -74,17 +81,17 @@ def serving(store: Store, state_dir: Path) -> Iterator[None]:
 
 @contextmanager
 def stopping() -> Iterator[None]:
-    """SIGTERM and SIGINT raise Stopped inside."""
+    """Make SIGTERM and SIGINT raise `Stopped` inside the block."""
 
     def stop(signum: int, frame: FrameType | None) -> None:
-        # A second signal must not interrupt the clean end.
+        # A second signal must not interrupt the clean shutdown.
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, signal.SIG_IGN)
         raise Stopped
 
-    before = {number: signal.signal(number, stop) for number in (signal.SIGTERM, signal.SIGINT)}
+    previous_handlers = {number: signal.signal(number, stop) for number in (signal.SIGTERM, signal.SIGINT)}
     try:
         yield
     finally:
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, handler)

@@ -1,6 +1,6 @@
-"""Private keys as people have them: the one reader of all that comes in whole.
+"""The parser for all imported private keys, in the formats that wallets export.
 
-It knows by the text what it is, and refuses what is public or could be two things.
+The format is detected from the text. Public keys, addresses and ambiguous input are rejected.
 """
 
 import hashlib
@@ -25,10 +25,10 @@ from signers.errors import NodeError
 from wire.addresses import ethereum, p2pkh, p2tr, p2wpkh
 from wire.typed import MARK
 
-# What 64 hex digits of an Ed25519 key are: RFC 8032's seed, as most wallets have it, or the scalar that
-# comes of one, as keys are exported here.
+# 64 hex digits of an Ed25519 key can be the RFC 8032 seed, which most wallets store, or the scalar derived
+# from a seed, which Quorate exports.
 SEED, SCALAR = ED25519_HEX = ("seed", "scalar")
-# xprv and what SLIP-0132 makes of it for other addresses and networks.
+# The version bytes of xprv and of its SLIP-0132 variants for other address types and networks.
 _EXTENDED = {
     bytes.fromhex(version): name
     for name, version in {
@@ -44,7 +44,7 @@ _EXTENDED = {
         "Vprv": "02575048",
     }.items()
 }
-# Base58Check payloads by their size.
+# The size in bytes of each kind of Base58Check payload.
 _ADDRESS, _WIF_UNCOMPRESSED, _WIF, _BIP38, _EXTENDED_KEY = 21, 33, 34, 39, 78
 _ADDRESSES: Mapping[str, Mapping[str, Callable[[bytes], str]]] = {
     SECP256K1.name: {"Ethereum": ethereum, "Bitcoin": p2wpkh, "taproot": p2tr, "legacy": p2pkh},
@@ -54,8 +54,11 @@ _ADDRESSES: Mapping[str, Mapping[str, Callable[[bytes], str]]] = {
 
 @dataclass(frozen=True)
 class PrivateKey:
-    """form: what the text was, in words; secret: the curve's scalar; chain_code: 32 bytes, empty where the
-    text has none."""
+    """A private key that was parsed from text.
+
+    `form` describes the detected format for the user. `secret` is the scalar on `curve`. `chain_code` has 32
+    bytes, or is empty if the format has no chain code.
+    """
 
     curve: str
     form: str
@@ -67,42 +70,45 @@ class PrivateKey:
         return curve_named(self.curve).base_multiply(self.secret).encoded
 
     def shown(self) -> str:
-        """What a person recognises the key by: form, public key, and its addresses."""
+        """Return the format, public key and addresses, so that the user can recognize the key."""
         return f"{self.curve}, from {self.form}: {shown_key(self.curve, self.public_key)}"
 
 
 def shown_key(curve: str, public_key: bytes) -> str:
-    """A public key and its own addresses."""
+    """Return one line of text with a public key and its addresses on common chains."""
     addresses = (f"{name} {address(public_key)}" for name, address in _ADDRESSES[curve].items())
     return f"public key {public_key.hex()}, {', '.join(addresses)}"
 
 
 def read_private_key(text: str, curve: str, *, ed25519_hex: str | None = None, path: str = "") -> PrivateKey:
-    """The private key of `curve` that a text is, with white space and a byte order mark around.
+    """Parse `text` as a private key on `curve`, ignoring surrounding white space and a byte order mark.
 
-    Hex; WIF; an extended private key; a mnemonic; Solana's Base58 or id.json; PKCS#8; a line of `export
-    open`. A path may follow where there are keys below. ed25519_hex: SEED or SCALAR, else what could be both
-    is refused; path: of the key that is meant by a mnemonic without one. Raises NodeError bad_private_key,
-    which never quotes it.
+    The accepted formats are hex, WIF, extended private key, mnemonic, Solana's Base58 or id.json, PKCS#8, and
+    a line printed by `export open`. A derivation path may follow a mnemonic or an extended key. `path` is the
+    default for a mnemonic without one. `ed25519_hex` is SEED or SCALAR; without it, hex digits that could be
+    either are rejected.
+
+    Raises NodeError `bad_private_key`, whose message never quotes the key.
     """
     try:
-        found = _read(text.strip().removeprefix(MARK).strip(), curve, ed25519_hex, path)
+        key = _read(text.strip().removeprefix(MARK).strip(), curve, ed25519_hex, path)
     except InvalidScalar:
         raise _refusal("is out of the range of private keys") from None
     except (MPCError, ValueError):
         raise _refusal("is no private key that can be read: is all of it there, without a slip?") from None
-    if found.curve != curve:
-        raise _refusal(f"is {found.form}: a key of {found.curve}, not of {curve}")
-    return found
+    if key.curve != curve:
+        raise _refusal(f"is {key.form}: a key of {key.curve}, not of {curve}")
+    return key
 
 
-def _refusal(words: str) -> NodeError:
-    return NodeError("bad_private_key", f"this {words}")
+def _refusal(problem: str) -> NodeError:
+    return NodeError("bad_private_key", f"this {problem}")
 
 
 def _read(text: str, curve: str, ed25519_hex: str | None, path: str) -> PrivateKey:
+    """Detect the format of `text` and parse it. The key may be on a curve other than `curve`."""
     if (start := text.find("-----BEGIN")) >= 0:
-        # OpenSSL writes about the key above it.
+        # OpenSSL may print a description of the key above the PEM block.
         return _read_pkcs8(text[start:])
     if text.startswith("["):
         return _read_pair(bytes(json.loads(text)))
@@ -110,23 +116,24 @@ def _read(text: str, curve: str, ed25519_hex: str | None, path: str) -> PrivateK
         raise _refusal("is JSON, perhaps a keystore under a password: open it with its wallet first")
     words = text.split()
     if len(words) == 3 and words[0] in CURVE_NAMES and words[1].startswith("m"):
-        # A line of `export open`: the path says where the key was.
+        # This is a line printed by `export open`. Its path only says where the key was derived.
         words = words[2:]
-    below = words.pop() if len(words) > 1 and words[-1].split("/")[0] in ("m", "M") else ""
+    subpath = words.pop() if len(words) > 1 and words[-1].split("/")[0] in ("m", "M") else ""
     if len(words) > 1:
-        return _read_mnemonic([each.lower() for each in words], curve, below or path)
+        return _read_mnemonic([part.lower() for part in words], curve, subpath or path)
     (word,) = words or [""]
-    found = _read_word(word, curve, ed25519_hex)
-    if isinstance(found, PrivateKey):
-        if below:
-            raise _refusal(f"is {found.form}, and that has no keys below it: leave the path out")
-        return found
-    form = f"an extended private key{f' at {below}' if below else ''}"
-    key = hierarchy.descendant(found, hierarchy.parse_path(below or "m"))
+    parsed = _read_word(word, curve, ed25519_hex)
+    if isinstance(parsed, PrivateKey):
+        if subpath:
+            raise _refusal(f"is {parsed.form}, and that has no keys below it: leave the path out")
+        return parsed
+    form = f"an extended private key{f' at {subpath}' if subpath else ''}"
+    key = hierarchy.descendant(parsed, hierarchy.parse_path(subpath or "m"))
     return PrivateKey(key.public.curve, form, key.secret, key.public.chain_code)
 
 
 def _read_word(word: str, curve: str, ed25519_hex: str | None) -> PrivateKey | ExtendedPrivateKey:
+    """Parse a key that contains no spaces: hex, Base58, Base58Check or Base64."""
     digits = word.removeprefix("0x").removeprefix("0X")
     if digits and set(digits) <= set(hexdigits):
         return _read_hex(digits, curve, ed25519_hex)
@@ -145,6 +152,7 @@ def _read_word(word: str, curve: str, ed25519_hex: str | None) -> PrivateKey | E
 
 
 def _read_hex(digits: str, curve: str, ed25519_hex: str | None) -> PrivateKey:
+    """Parse hex digits as a scalar, a seed, an Ed25519 key pair or PKCS#8, depending on their length."""
     data = bytes.fromhex(digits) if len(digits) % 2 == 0 else b""
     if len(data) == SCALAR_SIZE:
         if curve == SECP256K1.name:
@@ -156,7 +164,7 @@ def _read_hex(digits: str, curve: str, ed25519_hex: str | None) -> PrivateKey:
                 "may be a seed, as wallets have it, or a scalar, as keys are exported here: say which with"
                 " --ed25519-hex seed or --ed25519-hex scalar"
             )
-        # Nothing tells a public key from the one seed in sixteen that could be one.
+        # One seed in sixteen is also a valid public key, and the two cannot be told apart.
         doubt = " (or is it a public key? Then this is not its address)" if _is_point(data) else ""
         return _of_seed(data, f"a seed{doubt}")
     if data[:1] == b"\x30" and len(data) > _WIF:
@@ -179,7 +187,7 @@ def _is_point(data: bytes) -> bool:
 
 
 def _read_checked(payload: bytes) -> PrivateKey | ExtendedPrivateKey:
-    """What was in Base58Check."""
+    """Parse a decoded Base58Check payload, which must be an extended private key or a WIF."""
     size = len(payload)
     if size == _EXTENDED_KEY:
         if payload[:4] == COBO_VERSION:
@@ -188,7 +196,7 @@ def _read_checked(payload: bytes) -> PrivateKey | ExtendedPrivateKey:
             raise _refusal("is an extended public key; the private one begins with xprv")
         curve = ED25519.name if payload[45] == 1 else SECP256K1.name
         return ExtendedPrivateKey.parse(b58encode_check(VERSION + payload[4:]), curve)
-    # The version of a private key is that of its addresses plus 128, on every chain.
+    # On every chain, the version byte of a private key is that of its addresses plus 128.
     if (size == _WIF_UNCOMPRESSED or (size == _WIF and payload[-1] == 1)) and payload[0] >= 0x80:
         form = "a WIF" if size == _WIF else "a WIF of an uncompressed key"
         return PrivateKey(SECP256K1.name, form, SECP256K1.parse_scalar(payload[1 : 1 + SCALAR_SIZE]))
@@ -214,7 +222,7 @@ def _read_mnemonic(words: list[str], curve: str, path: str) -> PrivateKey:
 
 
 def _read_pkcs8(data: str | bytes) -> PrivateKey:
-    """PEM, or the DER in it."""
+    """Parse a PKCS#8 key, given as PEM text or as DER bytes."""
     try:
         key = (
             load_pem_private_key(data.encode(), None)
@@ -238,17 +246,17 @@ def _read_pkcs8(data: str | bytes) -> PrivateKey:
 
 
 def _read_pair(data: bytes) -> PrivateKey:
-    """Seed and public key in one, as Solana's programs write them."""
+    """Parse an Ed25519 seed followed by its public key, which is the format of Solana's tools."""
     if len(data) != 2 * SCALAR_SIZE:
         raise ValueError("no pair")
-    found = _of_seed(data[:SCALAR_SIZE], "a key pair")
-    if found.public_key != data[SCALAR_SIZE:]:
+    key = _of_seed(data[:SCALAR_SIZE], "a key pair")
+    if key.public_key != data[SCALAR_SIZE:]:
         raise _refusal("has two halves that do not belong together: is it two keys?")
-    return found
+    return key
 
 
 def _of_seed(seed: bytes, form: str) -> PrivateKey:
-    """RFC 8032, 5.1.5, steps 1 to 3, mod the group's order."""
+    """Derive the Ed25519 scalar from a seed (RFC 8032, 5.1.5, steps 1 to 3), modulo the group order."""
     scalar = bytearray(hashlib.sha512(seed).digest()[:SCALAR_SIZE])
     scalar[0] &= 248
     scalar[31] = scalar[31] & 127 | 64

@@ -1,22 +1,22 @@
-"""Words of a unit as systemd reads them, for all who write one: the node's `unit`, the site's `setup`."""
+"""Quoting of values in systemd unit files, shared by the node's `unit` command and by `quorate setup`."""
 
 import re
 import shlex
 from collections.abc import Iterable
 
 
-def command_line(words: Iterable[str]) -> str:
-    """The value of ExecStart= that starts this command, whatever characters it has."""
-    return " ".join(quoted(word).replace("$", "$$") for word in words)
+def command_line(arguments: Iterable[str]) -> str:
+    """Return the ExecStart= value that runs the given arguments, whatever characters they contain."""
+    return " ".join(quoted(word).replace("$", "$$") for word in arguments)
 
 
 def read_command_line(line: str) -> list[str]:
-    """The command that systemd starts for a line of `command_line`."""
+    """Parse an ExecStart= value written by `command_line` back into its arguments."""
     return [word.replace("%%", "%").replace("$$", "$") for word in shlex.split(line)]
 
 
 def quoted(word: str) -> str:
-    """One item of a list, such as ReadWritePaths=."""
+    """Quote one item of a space-separated list, such as ReadWritePaths=."""
     word = escaped(word)
     if re.fullmatch(r"[A-Za-z0-9_@%+=:,./-]+", word):
         return word
@@ -24,5 +24,8 @@ def quoted(word: str) -> str:
 
 
 def escaped(text: str) -> str:
-    """A value that is one text to its end, such as EnvironmentFile=; % begins a specifier."""
+    """Escape "%", which starts a systemd specifier.
+
+    This is enough for a value that extends to the end of its line, such as EnvironmentFile=.
+    """
     return text.replace("%", "%%")

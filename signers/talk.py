@@ -1,4 +1,4 @@
-"""A node's part in one session: it signs envelopes, and authenticates others' for the protocol (R22)."""
+"""The authenticated channel of one MPC session: signs outgoing envelopes and verifies incoming ones (R22)."""
 
 from collections.abc import Callable, Iterable, Mapping
 
@@ -13,7 +13,10 @@ _MAX_TEXT = 400
 
 
 class Equivocation(SessionAbort):
-    """A participant signed two different messages for one slot; `first` and `second` are the proof."""
+    """An abort because a participant signed two different messages for the same round and recipient.
+
+    `first` and `second` are the proof.
+    """
 
     def __init__(self, first: Envelope, second: Envelope) -> None:
         message = f"participant {first.sender} signed two messages for round {first.round}"
@@ -23,9 +26,9 @@ class Equivocation(SessionAbort):
 
 
 class ForeignMessage(SessionAbort):
-    """A participant signed `envelope` for a session that is not this one.
+    """An abort because a participant signed `envelope` for another session.
 
-    Somebody was shown another roster or another request, unless it is an old message shown again.
+    Either somebody was shown a different roster or request, or an old message was replayed.
     """
 
     def __init__(self, code: str, message: str, envelope: Envelope) -> None:
@@ -34,13 +37,15 @@ class ForeignMessage(SessionAbort):
 
 
 class Talk:
-    """What one participant says and hears. Bodies travel as they are, unless a subclass seals them.
+    """One participant's end of a session. Bodies are not encrypted unless a subclass does it.
 
-    keys: each participant's verify key by its index, from the manifest, which equals the pins (R5), from the
-    certified source set, or from its name in a room; index, sign: this participant's.
+    `keys` maps each participant's index to its verify key. The keys come from the manifest, which matches the
+    pins (R5), from the certified source share set, or from the party IDs in a room. `index` and `sign` belong
+    to this participant.
 
-    A fault in what is heard raises SessionAbort, with a code for each. Only Equivocation blames anybody: the
-    messenger may have altered the bytes.
+    An invalid incoming envelope raises SessionAbort, with a separate code for each fault. Only Equivocation
+    blames a participant, because the coordinator or relay could have caused any other fault by altering the
+    bytes.
     """
 
     def __init__(
@@ -55,7 +60,7 @@ class Talk:
         self._keys, self._sign = keys, sign
 
     def say(self, round: int, to: int, body: bytes, type: int = ROUND_MESSAGE) -> Envelope:
-        """to: an index, or BROADCAST."""
+        """Return a signed envelope that carries `body`. `to` is a participant's index or BROADCAST."""
         return Envelope.seal(
             self._sign,
             type=type,
@@ -68,37 +73,38 @@ class Talk:
         )
 
     def say_abort(self, round: int, reason: SessionAbort) -> Envelope:
-        """Why this participant goes, for all others."""
-        said = Abort(reason.code, plain(reason.message, _MAX_TEXT), reason.blamed, reason.proof)
-        return self.say(round, BROADCAST, said.encode(), ABORT)
+        """Return a signed ABORT envelope that tells all other participants why this one leaves."""
+        abort = Abort(reason.code, plain(reason.message, _MAX_TEXT), reason.blamed, reason.proof)
+        return self.say(round, BROADCAST, abort.encode(), ABORT)
 
     def hear(self, envelopes: Iterable[bytes], round: int, recipient: int = BROADCAST) -> dict[int, Envelope]:
-        """The messages of one round by sender; the same message twice counts once.
+        """Parse and verify the envelopes of one round, and return them by sender. Duplicates count once.
 
-        recipient: BROADCAST, or the own index where a round has a message from each for each.
+        `recipient` is BROADCAST, or this participant's index in a round of point-to-point messages.
         """
-        found: dict[int, Envelope] = {}
+        by_sender: dict[int, Envelope] = {}
         for data in envelopes:
             envelope = self._open(data, ROUND_MESSAGE, recipient)
             if envelope.round != round:
                 raise SessionAbort(
                     "wrong_round", f"an envelope of round {envelope.round} among those of round {round}"
                 )
-            check_same(found.setdefault(envelope.sender, envelope), envelope)
-        return found
+            check_same(by_sender.setdefault(envelope.sender, envelope), envelope)
+        return by_sender
 
     def hear_abort(self, data: bytes) -> Envelope:
-        """Another participant's ABORT."""
+        """Parse and verify another participant's ABORT envelope."""
         return self._open(data, ABORT, BROADCAST)
 
     def check_sender(self, envelope: Envelope, *recipients: int) -> None:
-        """Has another participant signed it, for one of these?"""
+        """Raise SessionAbort unless another participant signed `envelope` for one of `recipients`."""
         if envelope.sender not in self._keys:
             raise SessionAbort("unknown_sender", f"there is no participant {envelope.sender}")
         if envelope.sender == self.index:
             raise SessionAbort("reflected_message", "this node's own message came back to it")
-        # Were messages for one taken where a broadcast belongs, a sender could tell each participant
-        # something else without two messages in one slot, and the wrong echoes would blame those told.
+        # If a point-to-point message were accepted in place of a broadcast, a sender could give each
+        # participant a different value without equivocating, and the mismatched echoes would blame the
+        # recipients.
         if envelope.recipient not in recipients:
             raise SessionAbort("wrong_recipient", f"an envelope for participant {envelope.recipient} alone")
         if not envelope.verify(self._keys[envelope.sender]):
@@ -107,7 +113,7 @@ class Talk:
             )
 
     def is_meant(self, envelope: Envelope) -> bool:
-        """Whether it names this session."""
+        """Return whether `envelope` has the ID and protocol of this session."""
         return (envelope.session_id, envelope.protocol) == (self.session_id, self.protocol)
 
     def _open(self, data: bytes, type: int, recipient: int) -> Envelope:
@@ -125,24 +131,26 @@ class Talk:
         return envelope
 
     def _foreign(self, envelope: Envelope) -> SessionAbort:
+        """Return the abort for an envelope of another session or protocol."""
         code, message = "wrong_session", "an envelope of another session"
         if envelope.session_id == self.session_id:
             code, message = "wrong_protocol", f"an envelope of protocol {envelope.protocol}"
-        # There it may have another index: whichever participant signed it.
+        # The sender may have a different index in the other session, so try every participant's key.
         if any(map(envelope.verify, self._keys.values())):
             return ForeignMessage(code, message, envelope)
         return SessionAbort(code, message)
 
     def _sealed(self, type: int, round: int, to: int, body: bytes) -> bytes:
+        """Return `body` as it is sent. Subclasses override this to encrypt it."""
         return body
 
 
 def keys_of(context: SessionContext | SigningContext) -> dict[int, bytes]:
-    """For a Talk."""
-    return {each.index: each.verify_key for each in context.participants}
+    """Return each participant's verify key by index, as `Talk` expects them."""
+    return {participant.index: participant.verify_key for participant in context.participants}
 
 
 def check_same(first: Envelope, second: Envelope) -> None:
-    """Of one slot. Raises Equivocation."""
+    """Raise Equivocation if two envelopes of the same sender, round and recipient differ."""
     if first is not second and first.signed_bytes() != second.signed_bytes():
         raise Equivocation(first, second)

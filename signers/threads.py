@@ -1,4 +1,4 @@
-"""Work that waits for others: in daemon threads, so that a node which is told to stop does not wait too."""
+"""Helpers that run blocking functions in daemon threads, so that they never delay a node's shutdown."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -9,28 +9,28 @@ from typing import TypeVar
 T = TypeVar("T")
 
 
-def start(act: Callable[[], T]) -> "Future[T]":
-    """Run `act` in a thread of its own."""
+def start(function: Callable[[], T]) -> "Future[T]":
+    """Run `function` in a new daemon thread, and return a future for its result."""
     future: Future[T] = Future()
 
     def run() -> None:
         try:
-            future.set_result(act())
-        except BaseException as error:  # noqa: BLE001 - whoever asks for the result gets it
+            future.set_result(function())
+        except BaseException as error:  # noqa: BLE001 - the future passes it to the caller
             future.set_exception(error)
 
     Thread(target=run, daemon=True).start()
     return future
 
 
-def start_all(acts: Sequence[Callable[[], T]]) -> "list[Future[T]]":
-    """Run all at the same time, and return when all are over."""
-    futures = [start(act) for act in acts]
+def start_all(functions: Sequence[Callable[[], T]]) -> "list[Future[T]]":
+    """Run all `functions` concurrently, and return their futures once all have finished."""
+    futures = [start(function) for function in functions]
     for future in futures:
         future.exception()
     return futures
 
 
-async def in_thread(act: Callable[[], T]) -> T:
-    """The same for a coroutine."""
-    return await asyncio.wrap_future(start(act))
+async def in_thread(function: Callable[[], T]) -> T:
+    """Run `function` in a new daemon thread, and await its result."""
+    return await asyncio.wrap_future(start(function))

@@ -1,4 +1,4 @@
-"""systemd's units that keep a node running and its backups fresh."""
+"""Templates of the systemd units that keep a node running and its backups up to date."""
 
 import re
 from dataclasses import dataclass
@@ -21,8 +21,8 @@ UMask=0077
 NoNewPrivileges=yes
 {sandbox}"""
 
-# What a system's manager can keep from a service. A user's own manager may not, and the node is as safe there
-# as its user is.
+# Sandbox options for system units. A user's service manager may be unable to apply them, so user units omit
+# them, and the node is then as safe as its user account.
 _SANDBOX = """\
 User={user}
 CapabilityBoundingSet=
@@ -39,7 +39,8 @@ SystemCallArchitectures=native
 
 _NETWORK = "Wants=network-online.target\nAfter=network-online.target\n"
 
-# Often, since a backup is good until the shares change; most times there is nothing to do.
+# The timer fires hourly, because a backup is outdated as soon as the shares change. Most runs have nothing to
+# do.
 _TIMER = """\
 {written} {name}`.
 [Unit]
@@ -56,16 +57,20 @@ WantedBy=timers.target
 
 
 def state_of(unit: str) -> str:
-    """The folder of the node that a service written here runs or backs up; "" in another text."""
-    found = re.search(r"^ExecStart=(.*)$", unit, re.MULTILINE)
-    words = systemd.read_command_line(found[1]) if found else []
-    return words[words.index("--state") + 1] if "--state" in words else ""
+    """Return the `--state` folder in the text of a generated service, or "" if the text has none."""
+    match = re.search(r"^ExecStart=(.*)$", unit, re.MULTILINE)
+    arguments = systemd.read_command_line(match[1]) if match else []
+    return arguments[arguments.index("--state") + 1] if "--state" in arguments else ""
 
 
 @dataclass(frozen=True)
 class Plan:
-    """run, back_up, page: command lines, () for no page; user: whom the node runs as, "" in a user's own
-    manager; writable: folders of node and backups; environment_file: None where there is none."""
+    """The settings from which a node's systemd units are generated.
+
+    `run`, `back_up` and `page` are command lines, and an empty `page` omits that service. `user` is the
+    account that runs the node, or "" for user units. `writable` lists the folders of the node and its
+    backups. `environment_file` is optional.
+    """
 
     name: str
     run: tuple[str, ...]
@@ -76,7 +81,7 @@ class Plan:
     page: tuple[str, ...] = ()
 
     def units(self) -> dict[str, str]:
-        """File name -> text."""
+        """Return the text of each unit by file name."""
         backup, page = f"{self.name}-backup", f"{self.name}-page"
         pages = {f"{page}.service": self._kept(page, "the node's own page", self.page)} if self.page else {}
         return pages | {
@@ -87,20 +92,20 @@ class Plan:
             f"{backup}.timer": _TIMER.format(written=WRITTEN, name=f"{backup}.timer"),
         }
 
-    def _kept(self, name: str, what: str, command: tuple[str, ...]) -> str:
-        """A service that runs all the time."""
+    def _kept(self, name: str, description: str, command: tuple[str, ...]) -> str:
+        """Return the text of a service that starts automatically and is always restarted."""
         target = "multi-user.target" if self.user else "default.target"
-        service = self._service(name, what, "Restart=always\nRestartSec=5", command)
+        service = self._service(name, description, "Restart=always\nRestartSec=5", command)
         return f"{service}\n[Install]\nWantedBy={target}\n"
 
-    def _service(self, name: str, what: str, kind: str, command: tuple[str, ...]) -> str:
-        # "-": a missing folder is told by the program, and not by a number of systemd's.
+    def _service(self, name: str, description: str, kind: str, command: tuple[str, ...]) -> str:
+        # The "-" prefix lets the program report a missing folder, instead of systemd with only a number.
         writable = " ".join(systemd.quoted(f"-{path}") for path in self.writable)
         file = self.environment_file
         return _UNIT.format(
             written=WRITTEN,
             name=name,
-            what=what,
+            what=description,
             network=_NETWORK if self.user else "",
             kind=kind,
             environment=f"EnvironmentFile={systemd.escaped(str(file))}\n" if file else "",

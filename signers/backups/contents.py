@@ -1,6 +1,6 @@
-"""What a backup holds: the identity, the shares of certified sets, and whom the node believes.
+"""The contents of a backup: the node's identity, its certified shares, and its pins and trust anchors.
 
-Never OT state, nonces, sessions or messages (R30): what is not here cannot be used twice.
+A backup never contains OT state, nonces, sessions or messages, so a restore cannot cause their reuse (R30).
 """
 
 import json
@@ -23,17 +23,17 @@ from wire.canonical import Json
 from wire.fields import Fields, WireError
 from wire.identity import HolderCard
 
-# Of text that people wrote, and of lists.
+# The maximum length of text written by an operator, and of lists.
 _TEXT, _MANY = 1 << 16, 1 << 16
 _ROOT_DIGITS = 32
 
 
 @dataclass(frozen=True)
 class SavedShare:
-    """A share and the certificate of its set.
+    """A key share in a backup, with the certificate of its share set.
 
-    key: of a key that is no vault's, what else the node knows of it; party: its holder's private keys, 64
-    bytes (signers.local). Both empty for a vault's.
+    `key` and `party` are set only for a key that belongs to no vault (see `signers.local`). `key` is its
+    metadata, and `party` holds the 64 bytes of the party's private keys.
     """
 
     vault_id: str
@@ -45,11 +45,16 @@ class SavedShare:
 
     @classmethod
     def local(cls, key: LocalKey, party: bytes, share: KeyShare, certificate: Certificate) -> "SavedShare":
-        """Domain and root key stand for vault and group: that is what all its holders know it by."""
+        """Return the saved share of a key that belongs to no vault.
+
+        The domain and root key take the place of the vault and group IDs, because all holders know the key by
+        them.
+        """
         name = f"{key.domain}:{certificate.statement.curves[0].root_key.hex()[:_ROOT_DIGITS]}"
         return cls(name, name, share, certificate, LocalKey(**_known(key)), party)
 
     def described(self) -> BackupSet:
+        """Return the public description of this share for the backup's label."""
         context = self.certificate.statement.context
         return BackupSet(
             vault_id=self.vault_id,
@@ -74,13 +79,13 @@ class SavedShare:
         }
 
     def _keys(self) -> list[Json]:
-        """All that gives the key back, so that nobody has to read a certificate for it in twenty years."""
+        """Return all values needed to recover the key, so that recovery need not parse certificates."""
         results = self.certificate.statement.curves
         return [
             {
                 "curve": result.curve,
                 "secret_share": secret.hex(),
-                "public_shares": [each.hex() for each in result.public_shares],
+                "public_shares": [public_share.hex() for public_share in result.public_shares],
                 "root_key": result.root_key.hex(),
                 "chain_code": result.chain_code.hex(),
             }
@@ -89,11 +94,11 @@ class SavedShare:
 
     @classmethod
     def read(cls, fields: Fields) -> "SavedShare":
-        """Checks share and certificate against each other. Raises WireError, MPCError."""
+        """Parse a saved share and verify it against its certificate. Raises WireError or MPCError."""
         certificate = Certificate.parse(_bytes(fields, "certificate"))
         certificate.verify()
         keys = fields.list("keys")
-        secrets = tuple(Fields(each, fields.path("keys")).hex("secret_share", 32) for each in keys)
+        secrets = tuple(Fields(entry, fields.path("keys")).hex("secret_share", 32) for entry in keys)
         share = KeyShare(fields.integer("index", low=1), certificate.statement, secrets)
         share.verify()
         vault_id, group_id = fields.identifier("vault_id"), fields.identifier("group_id")
@@ -110,10 +115,11 @@ class SavedShare:
 
 @dataclass(frozen=True)
 class Contents:
-    """All that starts a node anew.
+    """Everything that is needed to restore a node.
 
-    identity: the two private keys; policy: text of policy.toml; certificates: [vault id, group id, base64] of
-    sets that the node trusts; tables: see signers.backups.tables.
+    `identity` holds the node's two private keys, and `policy` is the text of policy.toml. `certificates`
+    lists the vault ID, group ID and encoded certificate of each share set that the node trusts. For `tables`,
+    see `signers.backups.tables`.
     """
 
     made_at: int
@@ -129,11 +135,11 @@ class Contents:
     tables: dict[str, Json]
 
     def label(self) -> Label:
-        """What the file says of it openly."""
-        return Label(self.card.node_id, self.made_at, tuple(each.described() for each in self.shares))
+        """Return the public summary, which the file stores unencrypted."""
+        return Label(self.card.node_id, self.made_at, tuple(share.described() for share in self.shares))
 
     def encode(self) -> bytes:
-        # Not canonical JSON: no text that an operator once wrote may keep a backup from being made.
+        # This is not canonical JSON, because no text that an operator once wrote may prevent a backup.
         return json.dumps(
             {
                 "v": 1,
@@ -153,7 +159,10 @@ class Contents:
 
     @classmethod
     def parse(cls, data: bytes, name: str) -> "Contents":
-        """name: of the file, for errors. Raises NodeError not_a_backup."""
+        """Parse and validate decrypted contents.
+
+        `name` identifies the file in error messages. Raises NodeError `not_a_backup`.
+        """
         try:
             return cls._read(Fields(json.loads(data), "contents"))
         except (ValueError, TypeError, MPCError) as error:
@@ -179,19 +188,20 @@ class Contents:
             tables=fields.take("tables"),
         )
         fields.end()
-        # Who could write this had the private keys, whoever sealed the file.
+        # This proves that the author had the node's private keys, no matter who encrypted the file.
         if Identity(contents.identity).node_id != contents.card.node_id:
             raise WireError("contents.identity", "is not that of the card")
         return contents
 
 
 def _known(key: LocalKey) -> dict[str, Any]:
-    """What stays true of a key on another node."""
+    """Return the fields of a key that remain valid on a restored node."""
     names = ("key_id", "domain", "role", "owner", "party_id", "source", "created_at", "exported")
     return {name: getattr(key, name) for name in names}
 
 
 def _read_local(fields: Fields) -> tuple[LocalKey, bytes]:
+    """Parse the `local` entry of a saved share into the key's metadata and the party's secret."""
     key = LocalKey(
         key_id=fields.identifier("key_id"),
         domain=fields.identifier("domain"),

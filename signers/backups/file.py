@@ -1,12 +1,12 @@
-"""A backup file: three lines of text, the second for everybody, the third for whoever has the password.
+"""The backup file format: three lines of text with a checksum, a public label and the encrypted contents.
 
     quorate-backup/1 SHA-256 of all that follows, in hex
     {"cost":17, "made_at":..., "node_id":..., "salt":..., "sets":[...], "v":1}
     base64 of nonce and XChaCha20-Poly1305 of the contents, with the second line as additional data
 
-The hash tells a damaged file from a wrong password; it proves nothing. The key comes from the password by
-scrypt and not by Argon2id, which the rest of the node uses, because Python itself has it: the program that
-reads these files when all else is gone (verifier/quorate_recover.py) needs nothing to be installed.
+The checksum only distinguishes a damaged file from a wrong password; it authenticates nothing. The key is
+derived from the password with scrypt, although the rest of the node uses Argon2id. Python's standard library
+has scrypt, so the offline recovery program (verifier/quorate_recover.py) needs no installed packages.
 """
 
 import hashlib
@@ -31,16 +31,19 @@ from wire.record import HexHash, Id, Positive, Record, Time, several
 _FIRST = b"quorate-backup/1 "
 _SALT_SIZE = 32
 _NONCE_SIZE = sodium.crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
-# Base-2 logarithm of scrypt's N: 2^17 * 8 * 128 bytes = 128 MiB of memory for each guess. It stands in the
-# file, so that it can rise later.
+# The base-2 logarithm of scrypt's N. Each password guess takes 2^17 * 8 * 128 bytes = 128 MiB of memory. The
+# value is stored in the file, so that it can be raised later.
 COST = 17
-# A node in 250 groups of 100 holders stays below.
+# The backup of a node in 250 groups of 100 holders stays below this size.
 _MAX_FILE = 64 << 20
 
 
 @dataclass(frozen=True)
 class BackupSet(Record):
-    """What a file says openly of each share in it. certificate_hash: hex; index: this holder's."""
+    """The public description of one share in a backup.
+
+    `index` is this holder's index in the share set, and `certificate_hash` is in hex.
+    """
 
     vault_id: Id
     group_id: Id
@@ -54,7 +57,10 @@ class BackupSet(Record):
 
 @dataclass(frozen=True)
 class Label(Record):
-    """The second line without its salt: whose backup this is."""
+    """The public part of a backup, which names the node, the time and the share sets.
+
+    It is stored in the file's second line, together with the scrypt parameters.
+    """
 
     node_id: Id
     made_at: Time
@@ -63,7 +69,7 @@ class Label(Record):
 
 @dataclass(frozen=True)
 class BackupFile:
-    """A file as read: whole, but not opened."""
+    """A backup file whose checksum is valid and whose contents are still encrypted."""
 
     name: str
     label: Label
@@ -73,7 +79,7 @@ class BackupFile:
     sealed: bytes = field(repr=False)
 
     def open(self, secret: Secret) -> bytes:
-        """The contents. Raises NodeError wrong_backup_password."""
+        """Decrypt and return the contents. Raises NodeError `wrong_backup_password`."""
         _check_kind(secret)
         nonce, ciphertext = self.sealed[:_NONCE_SIZE], self.sealed[_NONCE_SIZE:]
         for value in secret.values:
@@ -87,7 +93,7 @@ class BackupFile:
 
 
 def encode(label: Label, contents: bytes, secret: Secret, cost: int) -> bytes:
-    """The bytes of a file."""
+    """Encrypt `contents` with the password in `secret`, and return the bytes of the backup file."""
     _check_kind(secret)
     salt, nonce = random(_SALT_SIZE), random(_NONCE_SIZE)
     line = canonical_bytes({"v": 1, "cost": cost, "salt": salt.hex(), **label.to_json()})
@@ -98,10 +104,13 @@ def encode(label: Label, contents: bytes, secret: Secret, cost: int) -> bytes:
 
 
 def read(path: Path) -> BackupFile:
-    """Raises NodeError unreadable, bad_encoding, not_a_backup or backup_damaged."""
-    # Mail programs break long lines, and the third is long.
-    first, line, *rest_of_it = *lines_of(read_file(path, _MAX_FILE), path.name), b"", b""
-    sealed = b"".join(rest_of_it)
+    """Read a backup file and verify its checksum, without decrypting it.
+
+    Raises NodeError `unreadable`, `bad_encoding`, `not_a_backup` or `backup_damaged`.
+    """
+    # The third line is long, and e-mail programs may have wrapped it.
+    first, line, *remaining_lines = *lines_of(read_file(path, _MAX_FILE), path.name), b"", b""
+    sealed = b"".join(remaining_lines)
     if not first.startswith(_FIRST):
         raise NodeError("not_a_backup", f"{path.name} is no backup of a node, or its first line is damaged")
     rest = line + b"\n" + sealed + b"\n"
@@ -118,7 +127,11 @@ def read(path: Path) -> BackupFile:
 
 
 def write(path: Path, data: bytes) -> None:
-    """Raises NodeError backup_exists: the backup before may be the only good one."""
+    """Write `data` to a new file.
+
+    Raises NodeError `backup_exists` instead of overwriting, because the existing backup may be the only good
+    one.
+    """
     if path.exists():
         raise NodeError("backup_exists", f"{path.name} is there already: choose another name")
     write_new(path, data)

@@ -1,4 +1,4 @@
-"""From a node into a backup file, back into an empty folder, and the drill that proves it can be done."""
+"""Backup operations of a node: create, verify, restore, and the restore test (`backup drill`)."""
 
 import tempfile
 from dataclasses import replace
@@ -25,12 +25,15 @@ from signers.vault.node import Node, open_store
 from signers.vault.outbox import CARD_DELIVERED
 from wire.wallet_order import DOMAIN as WALLET
 
-# R2: beside `vault`.
+# The authority domains other than `vault` (R2).
 _DOMAINS = ("local", WALLET)
 
 
 def make(node: Node, path: Path, secret: Secret, cost: int = file.COST) -> Label:
-    """Write a backup of the node, read it back and open it. Raises NodeError."""
+    """Write a backup of `node` to `path`, verify it by reading it back, and return its label.
+
+    Raises NodeError.
+    """
     contents = _collect(node)
     encoded, label = contents.encode(), contents.label()
     file.write(path, file.encode(label, encoded, secret, cost))
@@ -42,7 +45,7 @@ def make(node: Node, path: Path, secret: Secret, cost: int = file.COST) -> Label
 
 
 def check(backup: BackupFile, secret: Secret) -> Contents:
-    """Open a backup and check every share in it against its certificate; nothing of it is shown.
+    """Decrypt a backup, verify every share against its certificate, and return the contents.
 
     Raises NodeError.
     """
@@ -53,29 +56,29 @@ def check(backup: BackupFile, secret: Secret) -> Contents:
 
 
 def drill(node: Node, backup: BackupFile, secret: Secret) -> Label:
-    """Start a copy of this node from a backup, compare its shares with the node's own, and wipe it.
+    """Restore a temporary copy of `node` from `backup`, compare their shares, and delete the copy.
 
-    Raises NodeError, backup_superseded where the node has made shares since; only a drill that succeeded is
-    noted.
+    Only a successful test is recorded. Raises NodeError, with the code `backup_superseded` if the node has a
+    share that the backup lacks.
     """
     if backup.label.node_id != node.identity.node_id:
         raise NodeError("foreign_backup", f"{backup.name} is of node {backup.label.node_id}")
     contents = check(backup, secret)
-    # The copy's key is never written, so that nothing on the disk opens what the disk may keep of it.
+    # The copy's key is never written, so any data of the copy that remains on disk cannot be decrypted.
     key = Secret(KEY_FILE, random(KEY_SIZE))
     with tempfile.TemporaryDirectory(prefix="drill-", dir=node.policy_path.parent) as name:
         store = open_store(Path(name))
         try:
-            proved = _shares(restore(contents, store, key, Path(name)))
+            restored_shares = _shares(restore(contents, store, key, Path(name)))
         finally:
             store.close()
-    for each in _shares(node):
-        if each not in proved:
-            of = each.described()
+    for share in _shares(node):
+        if share not in restored_shares:
+            summary = share.described()
             raise NodeError(
                 "backup_superseded",
-                f"{backup.name} lacks the {of.role} share of epoch {of.epoch} in vault {of.vault_id}, which"
-                " this node has: make a new backup",
+                f"{backup.name} lacks the {summary.role} share of epoch {summary.epoch} in vault"
+                f" {summary.vault_id}, which this node has: make a new backup",
             )
     backup_records.note(node.store, backup_records.DRILL, _vault_sets(contents), clock())
     return backup.label
@@ -84,10 +87,10 @@ def drill(node: Node, backup: BackupFile, secret: Secret) -> Label:
 def restore(
     contents: Contents, store: Store, secret: Secret, state_dir: Path, cost: KdfCost | None = None
 ) -> Node:
-    """Start the node anew in an empty store, its secrets sealed under another data key and `secret`.
+    """Restore a node into the empty `store`, with a new data key that `secret` unlocks.
 
-    It has no session, no OT state and no nonce (R30); what its peers made since is found out as soon as it
-    talks to them. Raises NodeError already_initialised.
+    The restored node has no sessions, OT state or nonces (R30). It detects share sets that were created after
+    the backup as soon as it communicates with its peers. Raises NodeError `already_initialised`.
     """
     keyring = Keyring.create(secret, cost=cost)
     data_key = keyring.unlock(secret)
@@ -115,13 +118,14 @@ def restore(
 
 
 def described(node: Node) -> set[BackupSet]:
-    """What a backup made now would say openly of its shares."""
-    return {each.described() for each in _shares(node)}
+    """Return the share descriptions that the label of a new backup would contain."""
+    return {share.described() for share in _shares(node)}
 
 
 def _collect(node: Node) -> Contents:
     store, data_key = node.store, node.data_key
-    # One moment of the store; and nothing that somebody else wrote into it may come back as this node's word.
+    # The transaction gives a consistent snapshot. Pins and anchors are authenticated with the data key, so
+    # that a row which somebody else wrote into the store is not trusted after a restore.
     with store.database.transaction():
         return Contents(
             made_at=clock(),
@@ -131,11 +135,13 @@ def _collect(node: Node) -> Contents:
             organisation_id=store.setting("organisation_id"),
             policy=_policy_text(node.policy_path),
             shares=tuple(_shares(node)),
-            pins=tuple(pin for each in store.pins.all() if (pin := store.pins.get(each.node_id, data_key))),
+            pins=tuple(
+                pin for record in store.pins.all() if (pin := store.pins.get(record.node_id, data_key))
+            ),
             anchors=tuple(
                 anchor
-                for each in store.anchors.all()
-                if (anchor := store.anchors.get(each.anchor.vault_id, data_key))
+                for record in store.anchors.all()
+                if (anchor := store.anchors.get(record.anchor.vault_id, data_key))
             ),
             certificates=tuple(store.anchors.trusted(data_key)),
             tables=tables.read(store.database),
@@ -143,19 +149,20 @@ def _collect(node: Node) -> Contents:
 
 
 def _policy_text(path: Path) -> str:
-    # Whatever its operator has made of it: a backup has to be made all the same.
+    # A backup must succeed even if the policy file is too large or is not valid UTF-8.
     return path.read_bytes()[:MAX_FILE_BYTES].decode("utf-8", "replace") if path.exists() else ""
 
 
 def _believe(contents: Contents, store: Store, data_key: DataKey) -> None:
+    """Write the backup's pins, trust anchors and trusted certificates to the store."""
     for pin in contents.pins:
         store.pins.add(pin, data_key)
-    for each in contents.anchors:
+    for record in contents.anchors:
         store.anchors.pin(
-            each.anchor,
-            checked_how=each.checked_how,
-            pinned_by=each.pinned_by,
-            pinned_at=each.pinned_at,
+            record.anchor,
+            checked_how=record.checked_how,
+            pinned_by=record.pinned_by,
+            pinned_at=record.pinned_at,
             data_key=data_key,
         )
     for vault_id, group_id, encoded in contents.certificates:
@@ -163,24 +170,24 @@ def _believe(contents: Contents, store: Store, data_key: DataKey) -> None:
 
 
 def _shares(node: Node) -> list[SavedShare]:
-    """Every share that the node can use, of vaults and of other domains."""
+    """Return every share that the node can use, from vaults and from the other domains."""
     store, data_key, node_id = node.store, node.data_key, node.identity.node_id
-    found = [
+    shares = [
         SavedShare(
-            each.vault_id,
-            each.group_id,
-            open_share(each, node_id, data_key),
-            Certificate.parse(each.certificate),
+            record.vault_id,
+            record.group_id,
+            open_share(record, node_id, data_key),
+            Certificate.parse(record.certificate),
         )
-        for each in store.shares.active()
+        for record in store.shares.active()
     ]
     for domain in _DOMAINS:
         keys = _keys(store, data_key, node_id, domain)
         for key in keys.all():
             if key.state == READY:
                 certificate = Certificate.parse(key.certificate)
-                found.append(SavedShare.local(key, keys.party(key).secret, keys.share(key), certificate))
-    return found
+                shares.append(SavedShare.local(key, keys.party(key).secret, keys.share(key), certificate))
+    return shares
 
 
 def _keys(store: Store, data_key: DataKey, node_id: str, domain: str) -> Keys:
@@ -188,6 +195,7 @@ def _keys(store: Store, data_key: DataKey, node_id: str, domain: str) -> Keys:
 
 
 def _record(saved: SavedShare, node_id: str, data_key: DataKey) -> ShareRecord:
+    """Return the store record of a vault's share, encrypted with `data_key`."""
     context = saved.certificate.statement.context
     record = ShareRecord.made_in(context, saved.vault_id, saved.group_id, FINAL)
     sealed = data_key.seal(share_place(record, node_id), saved.share.encode())
@@ -195,5 +203,8 @@ def _record(saved: SavedShare, node_id: str, data_key: DataKey) -> ShareRecord:
 
 
 def _vault_sets(contents: Contents) -> list[str]:
-    """Certificate hashes, hex, of what the coordinator may know of: not of other domains' keys (R2)."""
-    return [each.certificate.hash().hex() for each in contents.shares if each.key is None]
+    """Return the hex certificate hashes of the backup's vault shares.
+
+    Keys of other domains are left out, because the coordinator must not learn about them (R2).
+    """
+    return [share.certificate.hash().hex() for share in contents.shares if share.key is None]

@@ -1,4 +1,4 @@
-"""Backups without a person: a new one when the shares have changed, and an end for those before it."""
+"""Unattended backup rotation: write a new backup when the shares change, and delete superseded ones."""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -13,14 +13,17 @@ from signers.store.store import clock
 from signers.vault.node import Node
 
 _DAY_MS = 24 * 3600 * 1000
-# A clock may have gone back a little since the last backup.
+# The clock may have been set back slightly since the last backup.
 _PERHAPS_NOW_MS = 60_000
 
 
 @dataclass(frozen=True)
 class Kept:
-    """made: the new backup, None where the newest one is still good; ended: files that were deleted;
-    unreadable: files that somebody should look at."""
+    """The result of one rotation.
+
+    `made` is true if `newest` was just written, and false if it was still up to date. `ended` lists the
+    deleted files. `unreadable` has an error message for each file that the operator should inspect.
+    """
 
     newest: Path
     made: bool
@@ -29,28 +32,29 @@ class Kept:
 
 
 def keep(node: Node, folder: Path, secret: Secret, days: int) -> Kept:
-    """See to it that the newest backup in `folder` has every share of now and opens with `secret`.
+    """Ensure that the newest backup in `folder` has every current share and opens with `secret`.
 
-    An older one stays for `days` after the next was made: t holders' backups give a key back only where they
-    are of one epoch, and the others' may be a little later. Raises NodeError.
+    An older backup is deleted `days` days after its successor was written. The delay is needed because t
+    holders' backups recover a key only if they are from the same epoch, and other holders may back up later.
+    Raises NodeError.
     """
     if not folder.is_dir():
-        # Not made here: behind it may be a medium that is not there just now.
+        # The folder is not created here, because it may be on a disk that is not mounted right now.
         raise NodeError("no_folder", f"{folder} is no folder: is its disk mounted?")
-    found, unreadable = _own(node, folder)
-    newest = found[-1] if found else None
-    made = newest is None or not _is_good(node, newest[1], secret)
-    if newest is None or made:
+    backups, unreadable = _own(node, folder)
+    newest = backups[-1] if backups else None
+    created = newest is None or not _is_good(node, newest[1], secret)
+    if newest is None or created:
         now = datetime.fromtimestamp(clock() / 1000, UTC)
         path = folder / f"{_prefix(node)}{now:%Y%m%dT%H%M%SZ}{_SUFFIX}"
         nodes.make(node, path, secret)
         newest = path, file.read(path)
-        found.append(newest)
+        backups.append(newest)
     limit = clock() - days * _DAY_MS
-    ended = [path for (path, _), (_, successor) in pairwise(found) if successor.label.made_at < limit]
-    for path in ended:
+    expired = [path for (path, _), (_, successor) in pairwise(backups) if successor.label.made_at < limit]
+    for path in expired:
         path.unlink(missing_ok=True)
-    return Kept(newest[0], made, tuple(ended), tuple(unreadable))
+    return Kept(newest[0], created, tuple(expired), tuple(unreadable))
 
 
 _SUFFIX = ".quorate"
@@ -61,8 +65,8 @@ def _prefix(node: Node) -> str:
 
 
 def _own(node: Node, folder: Path) -> tuple[list[tuple[Path, BackupFile]], list[str]]:
-    """The files that `keep` made here, oldest first, and why others with such names are none."""
-    found, unreadable = [], []
+    """Return this node's backups in `folder`, oldest first, and the errors for unreadable files."""
+    backups, unreadable = [], []
     for path in folder.glob(f"{_prefix(node)}*{_SUFFIX}"):
         try:
             backup = file.read(path)
@@ -70,14 +74,16 @@ def _own(node: Node, folder: Path) -> tuple[list[tuple[Path, BackupFile]], list[
             unreadable.append(error.message)
             continue
         if backup.label.node_id == node.identity.node_id:
-            found.append((path, backup))
-    # One of a later time was made while the clock was wrong: others take its place.
+            backups.append((path, backup))
+    # A backup dated in the future was written while the clock was wrong. It sorts first, so it is replaced.
     now = clock() + _PERHAPS_NOW_MS
-    return sorted(found, key=lambda each: (made := each[1].label.made_at) <= now and made), unreadable
+    return sorted(
+        backups, key=lambda entry: (made_at := entry[1].label.made_at) <= now and made_at
+    ), unreadable
 
 
 def _is_good(node: Node, backup: BackupFile, secret: Secret) -> bool:
-    """Whether a copy of the node could start from it with all its shares, and with the same restrictions."""
+    """Return whether `backup` would restore the node with all its current shares and restrictions."""
     if set(backup.label.sets) != nodes.described(node):
         return False
     try:

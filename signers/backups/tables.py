@@ -1,13 +1,13 @@
-"""Rows that stand in a backup as they are: they are public, and no key of the store has signed them."""
+"""The store tables that a backup copies unchanged. Their rows are not secret and are not authenticated."""
 
 from signers.errors import NodeError
 from signers.store.database import Database
 from signers.store.rows import insert
 from wire.canonical import Json
 
-# Who was replaced, what was retired or exported, the newest cards and counters of passkeys (R6, R7, R9, R19,
-# R28); whose a wallet is, and which of its sets is in use (R32); users of the node's API and their policies.
-# Their API keys are not here: those are good on this very node only.
+# These tables hold revoked holders, retired sets, exported keys, the newest cards and the passkey counters
+# (R6, R7, R9, R19, R28); each wallet's owner and active share set (R32); and the users and policies of the
+# node's API. API keys are left out, because they are valid only on the node that issued them.
 TABLES = {
     "revoked": ("vault_id", "node_id"),
     "retired": ("vault_id", "group_id", "epoch"),
@@ -31,13 +31,13 @@ TABLES = {
         "main_group_id",
     ),
 }
-# What restricts the node for a while, with the condition for a row to do so. Releases before 0.3.0 refuse a
-# backup that has one of these tables, so a table without such rows is left out.
+# Tables that restrict the node temporarily, each with the SQL condition for an active restriction. Releases
+# before 0.3.0 reject a backup that has one of these tables, so a table without such rows is left out.
 _RESTRICTIONS = {"freezes": "lifted = 0", "pending_changes": "TRUE"}
 
 
 def read(database: Database) -> dict[str, Json]:
-    """Table -> rows."""
+    """Return the rows to back up, by table name."""
     tables: dict[str, Json] = {}
     for table, columns in TABLES.items():
         sql = (
@@ -54,12 +54,15 @@ def restrictions(tables: dict[str, Json]) -> dict[str, Json]:
 
 
 def write(database: Database, tables: dict[str, Json]) -> None:
-    """Into empty tables. Raises NodeError newer_backup for a table that this software does not know."""
+    """Insert a backup's rows into the empty tables of `database`.
+
+    Raises NodeError `newer_backup` if the backup has a table that this version does not know.
+    """
     if unknown := set(tables) - set(TABLES):
         raise NodeError(
             "newer_backup", f"newer software made this backup: it has {', '.join(sorted(unknown))}"
         )
     for table, columns in TABLES.items():
-        # A table that is newer than the backup stays empty.
+        # A table that was added after the backup was made stays empty.
         for row in tables.get(table, ()):
             insert(database, table, dict(zip(columns, row, strict=True)))

@@ -1,4 +1,4 @@
-"""The command line of the node's operator."""
+"""The command line of the signer node (`quorate-signer`)."""
 
 from signers.cli.commands import main
 

@@ -1,4 +1,4 @@
-"""Where a vault is paid, as this node works it out: to be compared with what the site shows (R3)."""
+"""The `addresses` command: derives a vault's addresses on the node, to check the coordinator's list (R3)."""
 
 import json
 from base64 import b64encode
@@ -38,32 +38,38 @@ def addresses(
     as_json: bool,
     attest: bool,
 ) -> None:
-    """Print the addresses of VAULT, from the root keys in this node's own store."""
+    """Print the addresses of VAULT.
+
+    They are derived from the root keys in this node's own store.
+    """
     with context.node() as node:
-        known = node.store.anchors.get(vault, node.data_key)
+        anchor_record = node.store.anchors.get(vault, node.data_key)
         exported_at = node.store.anchors.exported().get(vault)
         attested = {"attested": _attestation(node.store, vault)} if attest else {}
-    if known is None:
+    if anchor_record is None:
         raise NodeError("no_anchor", f"this node does not know vault {vault}")
-    roots = [key.extended() for key in known.anchor.root_keys]
+    roots = [key.extended() for key in anchor_record.anchor.root_keys]
     try:
-        wanted = Wanted(chain=chain, type=type, path=path, prefix=prefix, first=first, count=count)
-        found = address_list(roots, wanted)
+        query = Wanted(chain=chain, type=type, path=path, prefix=prefix, first=first, count=count)
+        listing = address_list(roots, query)
     except WireError as error:
         raise click.BadParameter(error.message, param_hint=f"--{error.field}") from None
     if exported_at:
         click.echo(f"EXPORTED {utc(exported_at)}: somebody can sign alone, fund none of them (R19)", err=True)
     if as_json or attest:
-        click.echo(json.dumps(found | attested))
+        click.echo(json.dumps(listing | attested))
         return
-    for row in found["addresses"]:
+    for row in listing["addresses"]:
         click.echo(f"{row['path']:<18} {row['address']}")
-    for descriptor in found["descriptors"]:
+    for descriptor in listing["descriptors"]:
         click.echo(descriptor)
 
 
 def _attestation(store: Store, vault: str) -> dict[str, str]:
-    """The certificate of this node's own shares, and who else signed it. Raises NodeError."""
+    """Return the certificate of this node's shares of `vault`, and the manifest that lists its signers.
+
+    Raises NodeError `no_share`.
+    """
     for record in store.shares.active():
         request = store.requests.get(record.digest) if record.vault_id == vault else None
         if request:

@@ -1,4 +1,4 @@
-"""The node's own REST API: enabling, serving, and its admin key."""
+"""The `api` commands, which enable and serve the node's REST API and replace its admin key."""
 
 from pathlib import Path
 from ssl import PROTOCOL_TLS_SERVER, SSLContext
@@ -19,7 +19,10 @@ from signers.store.database import open_database
 
 @click.group()
 def api() -> None:
-    """The node's own REST API for teams that run ceremonies between their nodes (docs/vertex-api.md)."""
+    """Manage and serve this node's own REST API.
+
+    The API is for teams that run ceremonies directly between their nodes (docs/vertex-api.md).
+    """
 
 
 @api.command()
@@ -31,7 +34,10 @@ def api() -> None:
 )
 @pass_context
 def enable(context: Context, relay: str, relay_token_file: BinaryIO | None) -> None:
-    """Write api.toml for the relay at RELAY, and print the admin's key, this once."""
+    """Enable the API with the relay at RELAY.
+
+    Writes api.toml and prints the admin key, which is shown only once.
+    """
     path = context.state / API_FILE
     if path.exists():
         raise NodeError("api_enabled", f"{path} is there: edit it, or delete it first")
@@ -52,7 +58,10 @@ def enable(context: Context, relay: str, relay_token_file: BinaryIO | None) -> N
 @api.command("admin-key")
 @pass_context
 def admin_key(context: Context) -> None:
-    """Print a new admin key, this once; the one before ends."""
+    """Replace the admin key and print the new one.
+
+    The new key is shown only once, and the previous key stops working.
+    """
     with context.node() as node:
         click.echo(f"admin key: {Users(node.store.database, node.data_key).new_admin_key()}")
 
@@ -83,11 +92,14 @@ def serve_command(
 
 
 def _check_pair(certificate: Path, key: Path) -> None:
-    """Raises NodeError bad_certificate, bad_encoding."""
+    """Check that the files are a PEM certificate and its private key.
+
+    Raises NodeError `bad_certificate` or `bad_encoding`.
+    """
     for path in (certificate, key):
         text_of(read_file(path), path.name)
     try:
         SSLContext(PROTOCOL_TLS_SERVER).load_cert_chain(certificate, key)
     except OSError:
-        words = f"{certificate.name} and {key.name} are no certificate and its private key, both in PEM"
-        raise NodeError("bad_certificate", words) from None
+        message = f"{certificate.name} and {key.name} are no certificate and its private key, both in PEM"
+        raise NodeError("bad_certificate", message) from None

@@ -1,4 +1,4 @@
-"""Kinds of arguments that several commands take."""
+"""Click arguments, options and callbacks that several commands share."""
 
 import click
 
@@ -9,7 +9,10 @@ from wire.typed import TypedError, read_id
 
 
 def an_id(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:
-    """For an argument that is the id of a vault or room: however it is typed. Nodes know no names."""
+    """Normalize the ID of a vault or room, however it was typed (a click callback).
+
+    Names are not accepted, because nodes know only IDs.
+    """
     try:
         return read_id(value) if value else value
     except TypedError as error:
@@ -17,7 +20,7 @@ def an_id(ctx: click.Context, param: click.Parameter, value: str | None) -> str 
 
 
 def a_path(ctx: click.Context, param: click.Parameter, value: str) -> tuple[int, ...]:
-    """For an option that is the path of a key, like m/0/7."""
+    """Parse a derivation path such as m/0/7 (a click callback)."""
     try:
         return parse_path(value)
     except InvalidParameters as error:

@@ -1,4 +1,4 @@
-"""What this node knows of the coordinator's audit log. None of it needs the password."""
+"""The `audit` commands, for the audit log checkpoints that this node stores. They need no password."""
 
 import json
 
@@ -10,13 +10,19 @@ from signers.errors import NodeError
 
 @click.group()
 def audit() -> None:
-    """The coordinator's audit log, as far as this node has countersigned it."""
+    """Inspect the audit log checkpoints this node has signed.
+
+    The node countersigns checkpoints of the coordinator's audit log.
+    """
 
 
 @audit.command()
 @pass_context
 def show(context: Context) -> None:
-    """Print the newest countersigned checkpoint, for `manage.py audit verify --checkpoint`."""
+    """Print the newest countersigned checkpoint.
+
+    Pass it to `manage.py audit verify --checkpoint`.
+    """
     with context.store() as store:
         newest = store.audit_words.newest()
         if newest is None:
@@ -27,7 +33,10 @@ def show(context: Context) -> None:
 @audit.command()
 @pass_context
 def alarms(context: Context) -> None:
-    """Print the two signed checkpoints of each contradiction: a log that was cut, forked or put back."""
+    """Print each pair of contradicting signed checkpoints.
+
+    Such a pair shows that the audit log was truncated, forked or rolled back.
+    """
     with context.store() as store:
         for alarm in store.audit_words.alarms():
             click.echo(json.dumps(alarm.to_json(), indent=2))
@@ -36,7 +45,11 @@ def alarms(context: Context) -> None:
 @audit.command()
 @pass_context
 def forget(context: Context) -> None:
-    """Begin anew with the next checkpoint, where you know why the log went back (a restored backup)."""
+    """Start again from the next checkpoint.
+
+    Use this only if you know why the audit log went back, for example because the coordinator was restored
+    from a backup.
+    """
     with context.store() as store:
         store.audit_words.forget()
 

@@ -1,4 +1,4 @@
-"""Backups of this node, and starting it from one (R30, docs/recovery.md)."""
+"""The `backup` and `restore` commands (R30, docs/recovery.md)."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -25,7 +25,10 @@ _PASSWORD = click.option(
 
 @click.group()
 def backup() -> None:
-    """One encrypted file that starts this node anew; t holders' files give the key back."""
+    """Create, verify and test backups of this node.
+
+    One encrypted file restores this node, and the files of t holders recover the key.
+    """
 
 
 @backup.command()
@@ -33,7 +36,10 @@ def backup() -> None:
 @_PASSWORD
 @pass_context
 def make(context: Context, path: Path, backup_password_file: Path | None) -> None:
-    """Write a backup to the new FILE, then read it back and open it."""
+    """Write a backup to the new FILE.
+
+    The file is then read back and decrypted to verify it.
+    """
     with context.node() as node:
         label = nodes.make(node, path, _secret(backup_password_file, new=True))
         _tell(node)
@@ -46,11 +52,14 @@ def make(context: Context, path: Path, backup_password_file: Path | None) -> Non
 @_PASSWORD
 @pass_context
 def verify(context: Context, path: Path, backup_password_file: Path | None) -> None:
-    """Check FILE, any node's: its password, each share against its certificate. Reveals nothing."""
-    found = file.read(path)
-    nodes.check(found, _secret(backup_password_file))
+    """Verify the backup FILE of any node.
+
+    Checks the password, and each share against its certificate. No secret is revealed.
+    """
+    backup_file = file.read(path)
+    nodes.check(backup_file, _secret(backup_password_file))
     click.echo(f"{path.name} is good")
-    _print_label(found.label)
+    _print_label(backup_file.label)
 
 
 @backup.command()
@@ -58,13 +67,17 @@ def verify(context: Context, path: Path, backup_password_file: Path | None) -> N
 @_PASSWORD
 @pass_context
 def drill(context: Context, path: Path, backup_password_file: Path | None) -> None:
-    """Start a copy of this node from FILE in a fresh folder, compare its keys, wipe it, note the date."""
-    found = file.read(path)
+    """Test that this node can be restored from FILE.
+
+    Restores a copy in a temporary folder, compares its keys with this node's, deletes the copy and records
+    the date.
+    """
+    backup_file = file.read(path)
     with context.node() as node:
-        nodes.drill(node, found, _secret(backup_password_file))
+        nodes.drill(node, backup_file, _secret(backup_password_file))
         _tell(node)
     click.echo(f"a node started from {path.name} holds the same keys as this one")
-    _print_label(found.label)
+    _print_label(backup_file.label)
 
 
 @backup.command()
@@ -79,15 +92,18 @@ def drill(context: Context, path: Path, backup_password_file: Path | None) -> No
 )
 @pass_context
 def keep(context: Context, folder: Path, backup_password_file: Path | None, days: int) -> None:
-    """For timers: write a backup into FOLDER if the newest there lacks a share, delete superseded ones."""
+    """Keep an up-to-date backup in FOLDER (for timers).
+
+    Writes a new backup if the newest one lacks a share, and deletes superseded backups.
+    """
     with context.node() as node:
-        kept = rotation.keep(node, folder, _secret(backup_password_file, new=True), days)
-        if kept.made:
+        result = rotation.keep(node, folder, _secret(backup_password_file, new=True), days)
+        if result.made:
             _tell(node)
-    click.echo(f"{'wrote' if kept.made else 'still good:'} {kept.newest}")
-    for path in kept.ended:
+    click.echo(f"{'wrote' if result.made else 'still good:'} {result.newest}")
+    for path in result.ended:
         click.echo(f"deleted {path.name}: superseded")
-    for message in kept.unreadable:
+    for message in result.unreadable:
         click.echo(message, err=True)
 
 
@@ -96,38 +112,42 @@ def keep(context: Context, folder: Path, backup_password_file: Path | None, days
 @_PASSWORD
 @pass_context
 def restore(context: Context, path: Path, backup_password_file: Path | None) -> None:
-    """Start the node of the backup FILE in the empty --state folder. The old one must never run again."""
-    found = file.read(path)
+    """Restore a node from the backup FILE.
+
+    The --state folder must be empty. The original node must never run again.
+    """
+    backup_file = file.read(path)
     with context.store(create=True) as store:
-        contents = nodes.check(found, _secret(backup_password_file))
+        contents = nodes.check(backup_file, _secret(backup_password_file))
         click.echo("What shall unlock the node from now on:", err=True)
         nodes.restore(contents, store, context.new_secret(), context.state)
         card = store.card()
     click.echo(Fingerprint.of(card.signing_key, card.encryption_key).lines())
-    _print_label(found.label)
+    _print_label(backup_file.label)
     click.echo(
         "Start it with `run`, then read `quarantine list`: shares made after the backup are not in it."
     )
 
 
 def _secret(path: Path | None, *, new: bool = False) -> Secret:
+    """Read the backup's password from the file at `path`, or prompt for it if there is no file."""
     if path is not None:
         return sealing.read_password_file(path, new=new)
     return ask_password("Password of the backup", new=new)
 
 
 def _tell(node: Node) -> None:
-    """The site hears of it now, or else with the running node's next call."""
+    """Report the backup to the coordinator. If that fails, the running node reports it later."""
     with suppress(NodeError, TransportError):
         node.deliver()
 
 
 def _print_label(label: Label) -> None:
     click.echo(f"node {label.node_id}, {utc(label.made_at)}")
-    for each in label.sets:
-        click.echo(f"  vault {each.vault_id}  {each.role} group {each.group_id}")
-        who = f"share {each.index}; any {each.threshold} of {each.participants} give the key"
-        click.echo(f"  epoch {each.epoch}, {who}")
+    for share in label.sets:
+        click.echo(f"  vault {share.vault_id}  {share.role} group {share.group_id}")
+        position = f"share {share.index}; any {share.threshold} of {share.participants} give the key"
+        click.echo(f"  epoch {share.epoch}, {position}")
 
 
 COMMANDS: tuple[click.Command, ...] = (backup, restore)

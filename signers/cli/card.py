@@ -1,4 +1,4 @@
-"""The holder's card: the passkeys that may vote for it, and what a vote needs (R7, R10)."""
+"""The `card` commands, which set the holder's passkeys and approval method (R7, R10)."""
 
 from pathlib import Path
 
@@ -17,18 +17,21 @@ from wire.identity import METHODS, HolderCard
 
 @click.group()
 def card() -> None:
-    """What this holder says of itself: its passkeys, and how its votes are given."""
+    """Manage this holder's passkeys and approval method."""
 
 
 @card.command()
 @pass_context
 def show(context: Context) -> None:
-    """Print the card's version, method and passkeys. Needs no password."""
+    """Print the card's version, method and passkeys.
+
+    Needs no password.
+    """
     with context.store() as store:
-        own = store.card()
-    click.echo(f"version {own.version}, votes by {own.method}")
-    for each in own.credentials:
-        _print_credential(each)
+        own_card = store.card()
+    click.echo(f"version {own_card.version}, votes by {own_card.method}")
+    for credential in own_card.credentials:
+        _print_credential(credential)
 
 
 @card.command("add-passkey")
@@ -36,7 +39,10 @@ def show(context: Context) -> None:
 @click.option("--yes", is_flag=True, help="The words were compared already.")
 @pass_context
 def add_passkey(context: Context, file: Path, yes: bool) -> None:
-    """Let the passkey in FILE, which the account page gives, vote for this holder."""
+    """Allow the passkey in FILE to vote for this holder.
+
+    Download FILE from your account page.
+    """
     try:
         credential = Credential.from_json(read_json(file))
     except (CanonicalError, WireError) as error:
@@ -52,7 +58,10 @@ def add_passkey(context: Context, file: Path, yes: bool) -> None:
 @click.argument("fingerprint")
 @pass_context
 def remove_passkey(context: Context, fingerprint: str) -> None:
-    """Let the passkey whose FINGERPRINT (hex, or its beginning) this is vote no longer."""
+    """Remove the passkey with this FINGERPRINT.
+
+    The passkey can no longer vote for this holder. FINGERPRINT is in hex, and a prefix is enough.
+    """
     with context.node() as node:
         _give(node, node.remove_passkey("".join(fingerprint.split()).lower()))
 
@@ -61,22 +70,29 @@ def remove_passkey(context: Context, fingerprint: str) -> None:
 @click.argument("method", type=click.Choice(METHODS))
 @pass_context
 def method(context: Context, method: str) -> None:
-    """Say what a vote of this holder needs: its node, a passkey as well, or both and a confirmation here."""
+    """Set what a vote of this holder requires.
+
+    A vote can require the node alone, the node and a passkey, or both of these and a confirmation on this
+    node.
+    """
     with context.node() as node:
         _give(node, node.set_method(method))
 
 
-def _give(node: Node, own: HolderCard) -> None:
-    done = f"card version {own.version}, votes by {own.method}"
+def _give(node: Node, own_card: HolderCard) -> None:
+    """Send the updated card to the coordinator, and print whether it was delivered."""
+    summary = f"card version {own_card.version}, votes by {own_card.method}"
     try:
         node.deliver()
     except TransportError as error:
-        click.echo(f"{done}; not delivered yet ({error.message}): the running node will try again", err=True)
+        click.echo(
+            f"{summary}; not delivered yet ({error.message}): the running node will try again", err=True
+        )
         return
     except NodeError as error:
-        click.echo(f"{done}; {error.message}", err=True)
+        click.echo(f"{summary}; {error.message}", err=True)
         return
-    click.echo(done)
+    click.echo(summary)
 
 
 def _print_credential(credential: Credential) -> None:

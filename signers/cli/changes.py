@@ -10,15 +10,21 @@ from signers.vault import governance, standing
 
 @click.group()
 def changes() -> None:
-    """Policy changes and role changes: which are in force, and which restrict this node."""
+    """Inspect policy changes and role changes.
+
+    Shows which changes are in force and which ones restrict this node.
+    """
 
 
 @changes.command("list")
 @pass_context
 def list_changes(context: Context) -> None:
-    """Show if each vault's policy is in force, its freezes and unverified changes. Needs no password."""
+    """Show whether each vault's policy is in force.
+
+    Also lists each vault's freezes and unverified changes. Needs no password.
+    """
     with context.store() as store:
-        for anchor in (each.anchor for each in store.anchors.all()):
+        for anchor in (record.anchor for record in store.anchors.all()):
             click.echo(f"vault {anchor.vault_id}")
             click.echo(f"  policy {anchor.policy_hash.hex()[:16]}, Main group {anchor.main_group_id}")
             click.echo(f"    {governance.of_vault(store, anchor)}")
@@ -33,14 +39,16 @@ def list_changes(context: Context) -> None:
 @click.option("--yes", is_flag=True, help="Do not ask again.")
 @pass_context
 def lift_change(context: Context, request: str, yes: bool) -> None:
-    """Lift the restriction of the change REQUEST (its id), which you approved and which did not succeed.
+    """Lift the restriction of a change that did not succeed.
 
-    First ask the other holders: a compromised coordinator can report a failure of a change that succeeded.
+    REQUEST is the ID of a change that you approved. First ask the other holders, because a compromised
+    coordinator can report a successful change as failed.
     """
     with context.node() as node:
-        store, typed = node.store, "".join(request.split()).lower()
+        store, request_id = node.store, "".join(request.split()).lower()
         change = next(
-            (each for each in store.pending_changes.all() if each.request_id.lower() == typed), None
+            (pending for pending in store.pending_changes.all() if pending.request_id.lower() == request_id),
+            None,
         )
         if change is None:
             raise NodeError(

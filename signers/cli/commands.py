@@ -1,4 +1,7 @@
-"""The operator's commands. Each error is one line with its code; nothing secret is ever printed."""
+"""The root command of the node's command line, with the global options and all subcommands.
+
+Each error is printed as one line with its code, and never contains a secret.
+"""
 
 from pathlib import Path
 
@@ -29,7 +32,7 @@ from signers.operate import forbid_core_dumps
 
 
 class _Main(Commands):
-    """Imports `api` only when it is asked for: its web framework takes longer to load than all the rest."""
+    """The root command group. It imports `api` lazily, because that web framework is slow to load."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return sorted([*super().list_commands(ctx), "api"])
@@ -102,18 +105,21 @@ def main(
     key_command: str,
     database: str,
 ) -> None:
-    """A signer node: holds key shares, checks every request for itself, talks outbound only."""
+    """Run a signer node for one holder.
+
+    The node stores key shares, verifies every request for itself and makes only outbound connections.
+    """
     forbid_core_dumps()
-    set_ones = [name for name in ("password_file", "key_file", "key_command") if ctx.params[name]]
-    # What is typed counts, not what the environment says beside it.
-    named = [name for name in set_ones if _is_typed(ctx, name)] or set_ones
-    if len(named) > 1:
+    provided = [name for name in ("password_file", "key_file", "key_command") if ctx.params[name]]
+    # An option on the command line takes precedence over the environment variables of the other two.
+    chosen = [name for name in provided if _is_typed(ctx, name)] or provided
+    if len(chosen) > 1:
         raise click.UsageError("give one of --password-file, --key-file and --key-command")
     ctx.obj = Context(
         folder=state,
-        password_file=password_file if "password_file" in named else None,
-        key_file=key_file if "key_file" in named else None,
-        key_command=key_command if "key_command" in named else "",
+        password_file=password_file if "password_file" in chosen else None,
+        key_file=key_file if "key_file" in chosen else None,
+        key_command=key_command if "key_command" in chosen else "",
         database=database,
     )
 

@@ -1,4 +1,4 @@
-"""What every command shares: where the node is, what unlocks it, and how errors are told."""
+"""The state that all commands share: the node's folder, the secret that unlocks it, and error reporting."""
 
 import shlex
 import sys
@@ -22,7 +22,7 @@ from signers.vault.node import Node, open_store
 
 @dataclass(frozen=True)
 class Context:
-    """The options that every command shares. folder: None where nobody named one."""
+    """The global options of the command line. `folder` is None if `--state` was not given."""
 
     folder: Path | None = None
     password_file: Path | None = None
@@ -32,57 +32,61 @@ class Context:
 
     @property
     def state(self) -> Path:
-        """The node's folder."""
+        """The node's state folder."""
         return self.folder or Path.home() / ".quorate" / "node"
 
     def beside(self, suffix: str) -> Path:
-        """What belongs to the node and must not lie in its folder: DIR.key, DIR.backups."""
+        """Return a path next to the state folder, such as DIR.key, for data that must stay outside it."""
         folder = self.state.absolute()
         return folder.with_name(folder.name + suffix)
 
     @property
     def names_secret(self) -> bool:
+        """Whether a password file, key file or key command was given."""
         return bool(self.password_file or self.key_file or self.key_command)
 
     def with_state(self) -> "Context":
-        """The same for a process that has another home: the folder is named."""
+        """Return a copy with an explicit state folder, for a process that has another home directory."""
         return replace(self, folder=self.state)
 
     def options(self) -> list[str]:
-        """These options as arguments, with absolute paths. Never the database: its password is in there."""
-        found = ["--state", str(self.state.absolute())] if self.folder else []
+        """Return these options as command-line arguments, with absolute paths.
+
+        `--database` is always left out, because its URL contains a password.
+        """
+        arguments = ["--state", str(self.state.absolute())] if self.folder else []
         for name, path in (("--password-file", self.password_file), ("--key-file", self.key_file)):
-            # The key file beside the folder is found without its name.
+            # The default key file, DIR.key, is found without an option.
             if path and path.absolute() != self.beside(".key"):
-                found += [name, str(path.absolute())]
-        return [*found, "--key-command", self.key_command] if self.key_command else found
+                arguments += [name, str(path.absolute())]
+        return [*arguments, "--key-command", self.key_command] if self.key_command else arguments
 
     def line(self, *arguments: str) -> str:
-        """A command on this node as its operator types it."""
+        """Return the shell command that runs `arguments` on this node, for use in hints."""
         return shlex.join([*shlex.split(product.command("signer")), *self.options(), *arguments])
 
     def at(self, folder: Path | None, key_file: Path | None) -> "Context":
-        """The same, with what a command was given itself."""
+        """Return a copy in which a subcommand's own `--state` and `--key-file` take precedence."""
         return replace(self, folder=folder or self.folder, key_file=key_file or self.key_file)
 
     def new_secret(self) -> Secret:
-        """What shall unlock the node from now on; a key file is made where there is none."""
+        """Return the secret that will unlock the node from now on. A missing key file is created."""
         if self.key_file is not None:
             return sealing.make_key_file(self.key_file)
         return self._named_secret(new=True) or ask_password("Password", new=True)
 
     def secret(self, store: Store) -> Secret:
-        """What unlocks the node: as named, else the key file beside its folder, else a password."""
-        if (named := self._named_secret()) is not None:
-            return named
+        """Return the secret that unlocks the node: from the options, from DIR.key, or from a prompt."""
+        if (from_options := self._named_secret()) is not None:
+            return from_options
         if store.keyring().kind != KEY_FILE:
             return ask_password("Password")
-        if not (beside := self.beside(".key")).exists():
+        if not (key_file := self.beside(".key")).exists():
             raise NodeError(
                 "key_needed",
-                f"a key file unlocks this node, and {beside} is none: give --key-file or --key-command",
+                f"a key file unlocks this node, and {key_file} is none: give --key-file or --key-command",
             )
-        return sealing.read_key_file(beside)
+        return sealing.read_key_file(key_file)
 
     def _named_secret(self, *, new: bool = False) -> Secret | None:
         if self.key_file is not None:
@@ -93,7 +97,10 @@ class Context:
 
     @contextmanager
     def store(self, *, create: bool = False) -> Iterator[Store]:
-        """The node's store. Raises NodeError not_initialised where only `init` may make one."""
+        """Open the node's store for the duration of the block.
+
+        Raises NodeError `not_initialised` if there is no store and `create` is false.
+        """
         if not (create or self.database or (self.state / DATABASE_FILE).exists()):
             raise NodeError("not_initialised", f"{self.state} holds no node: run init or join first")
         store = open_store(self.state, self.database)
@@ -104,6 +111,7 @@ class Context:
 
     @contextmanager
     def node(self) -> Iterator[Node]:
+        """Open the store and yield the unlocked node."""
         with self.store() as store:
             store.card()
             yield Node.unlock(store, self.secret(store), self.state)
@@ -113,8 +121,10 @@ pass_context = click.make_pass_decorator(Context)
 
 
 class Commands(click.Group):
-    """Turns a NodeError into one line on stderr and exit status 1 (3: the coordinator could not be
-    reached)."""
+    """A command group that prints a NodeError as one line on stderr.
+
+    The exit status is 3 if the coordinator could not be reached, and 1 for any other error.
+    """
 
     def invoke(self, ctx: click.Context) -> object:
         try:
@@ -123,10 +133,10 @@ class Commands(click.Group):
             _fail(error)
 
 
-def ask_password(what: str, *, new: bool = False) -> Secret:
-    """What somebody types, twice where it is new. Raises NodeError as sealing.password."""
+def ask_password(prompt: str, *, new: bool = False) -> Secret:
+    """Prompt for a password, twice if it is `new`. Raises NodeError like `sealing.password`."""
     try:
-        text: str = click.prompt(what, hide_input=True, confirmation_prompt=new, err=True)
+        text: str = click.prompt(prompt, hide_input=True, confirmation_prompt=new, err=True)
     except UnicodeDecodeError:
         raise NodeError("bad_password", "this terminal does not write UTF-8: set it to that") from None
     return sealing.password(text, new=new)

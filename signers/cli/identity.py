@@ -1,4 +1,4 @@
-"""The node itself: making, enrolling and running it."""
+"""Commands that manage the node itself: init, info, enrol, run, log, policy, clock and change-password."""
 
 import json
 from collections.abc import Collection, Iterator
@@ -30,7 +30,10 @@ from wire.quorums import overlap_warning
 )
 @pass_context
 def init(context: Context, kind: str) -> None:
-    """Make a new identity; its keys never leave this node."""
+    """Create a new node identity.
+
+    Its keys never leave this node.
+    """
     with context.store(create=True) as store:
         if store.initialised:
             raise NodeError("already_initialised", "this folder already holds a node")
@@ -43,7 +46,10 @@ def init(context: Context, kind: str) -> None:
 @click.option("--qr", is_flag=True, help="The node id as a QR code.")
 @pass_context
 def info(context: Context, as_json: bool, qr: bool) -> None:
-    """Show this node's id and fingerprint. Needs no password."""
+    """Show this node's ID and fingerprint.
+
+    Needs no password.
+    """
     with context.store() as store:
         if as_json:
             click.echo(json.dumps(store.card().to_json(), sort_keys=True))
@@ -59,7 +65,10 @@ def info(context: Context, as_json: bool, qr: bool) -> None:
 @click.argument("code")
 @pass_context
 def enrol(context: Context, url: str, code: str) -> None:
-    """Introduce this node to the coordinator at URL with the one-time CODE."""
+    """Enrol this node with a coordinator.
+
+    URL is the coordinator's address, and CODE is a one-time enrolment code.
+    """
     with context.node() as node:
         name = node.enrol(url, code)
         click.echo(plain(f"enrolled at {url} as {name}"))
@@ -71,7 +80,7 @@ def enrol(context: Context, url: str, code: str) -> None:
 )
 @pass_context
 def run(context: Context, coordinator: str) -> None:
-    """Serve requests until stopped."""
+    """Run the node and process requests until stopped."""
     with context.store() as store:
         store.card()
         if coordinator:
@@ -82,7 +91,10 @@ def run(context: Context, coordinator: str) -> None:
 @click.command()
 @pass_context
 def log(context: Context) -> None:
-    """Print what this node has refused, ended or noticed. Needs no password."""
+    """Print this node's log of refusals, aborts and warnings.
+
+    Needs no password.
+    """
     with context.store() as store:
         for entry in store.log_entries():
             moment = datetime.fromtimestamp(entry.time / 1000, UTC).isoformat(timespec="seconds")
@@ -92,14 +104,17 @@ def log(context: Context) -> None:
 @click.command()
 @pass_context
 def policy(context: Context) -> None:
-    """Check DIR/policy.toml and show what it allows. Needs no password."""
+    """Validate DIR/policy.toml and show what it allows.
+
+    Needs no password.
+    """
     with context.store() as store:
         rules = load_policy(context.state / POLICY_FILE, store.setting("coordinator"))
         idle = rules.idle(store.setting("organisation_id"))
         anchors = [each.anchor for each in store.anchors.all()]
         policies = {each.vault_id: store.requests.policy(each.policy_hash) for each in anchors}
         overlaps = list(_overlap_warnings(store))
-    known = {"*", *policies}
+    known_vaults = {"*", *policies}
     if rules.version == 1 and rules.rules:
         click.echo(
             "WARNING: in a file with version = 1 no rule limits payments, and automatic ones sign also what"
@@ -109,23 +124,23 @@ def policy(context: Context) -> None:
     if rules.demo:
         click.echo("DEMO POLICY: this node approves by itself what a person should approve (R11).")
     for position, rule in enumerate(rules.rules):
-        where = f"vaults {', '.join(rule.vaults)}; organisations {', '.join(rule.organisations)}"
-        click.echo(f"rule {position}: {rule.action} for {', '.join(rule.types)}; {where}; ", nl=False)
+        scope = f"vaults {', '.join(rule.vaults)}; organisations {', '.join(rule.organisations)}"
+        click.echo(f"rule {position}: {rule.action} for {', '.join(rule.types)}; {scope}; ", nl=False)
         click.echo(f"at least {rule.minimum_threshold} holders needed")
         if rule.limits:
             click.echo(f"  {rule.in_words}")
         governing = [each for vault, each in policies.items() if {"*", vault} & {*rule.vaults}]
         books = [each.book for each in governing if each is not None]
-        # Of a policy that no request has shown here nothing is known.
+        # Names can be checked only if the node has received the policy of every vault that the rule covers.
         unknown = rule.unknown_in(books) if books and len(books) == len(governing) else ""
-        if why := idle.get(position) or unknown:
-            click.echo(f"  WARNING: it never fits: {why}")
+        if reason := idle.get(position) or unknown:
+            click.echo(f"  WARNING: it never fits: {reason}")
         for warning in _left_open(rule, books):
             click.echo(f"  WARNING: {warning}")
         for vault, group, warning in () if rule.for_any_requester else overlaps:
             if {"*", vault} & {*rule.vaults}:
                 click.echo(f"  WARNING: group {group} of vault {vault}: {warning}")
-        for vault in sorted({*rule.vaults} - known):
+        for vault in sorted({*rule.vaults} - known_vaults):
             click.echo(f"  this node has no key of vault {vault}: is that its id?")
     if rules.passkey_alone:
         click.echo(f"A passkey of this holder is enough for: {', '.join(rules.passkey_alone)} (R10).")
@@ -135,15 +150,15 @@ def policy(context: Context) -> None:
             ' "ask" rule fits: remove Sign from `passkey_alone`, and write a rule with action = "passkey"'
         )
     if rules.introductions:
-        where = ", ".join(rules.introductions)
+        scope = ", ".join(rules.introductions)
         click.echo(
-            f"Holders of a vault's key may introduce others whom you have not pinned: vaults {where} (R5)."
+            f"Holders of a vault's key may introduce others whom you have not pinned: vaults {scope} (R5)."
         )
     click.echo("Everything else is refused (default deny).")
 
 
 def _left_open(rule: Rule, books: Collection[Book]) -> Iterator[str]:
-    """Yield what the rule leaves to a compromised coordinator."""
+    """Yield a warning for each way in which a compromised coordinator could abuse `rule`."""
     for entry, gap in rule.gaps().items():
         yield f"`{entry}` {gap}"
     fees = {*(rule.fee or ())}
@@ -165,8 +180,8 @@ def _left_open(rule: Rule, books: Collection[Book]) -> Iterator[str]:
 
 def _overlap_warnings(store: Store) -> Iterator[tuple[str, str, str]]:
     """Yield vault id, group id and warning for each group of this node whose quorums overlap too little."""
-    own = store.card()
-    kinds = {each.node_id: each.kind for each in store.pins.all()} | {own.node_id: own.kind}
+    own_card = store.card()
+    kinds = {each.node_id: each.kind for each in store.pins.all()} | {own_card.node_id: own_card.kind}
     for share in store.shares.active():
         if share.role == "recovery":
             continue
@@ -180,13 +195,20 @@ def _overlap_warnings(store: Store) -> Iterator[tuple[str, str, str]]:
 
 @click.group("clock")
 def clock_commands() -> None:
-    """The latest time that this node has seen; behind it the node does nothing but backups (R15)."""
+    """Manage the protection against clock rollback.
+
+    The node records the latest time that it has seen. While the clock is behind that time, the node does
+    nothing except backups (R15).
+    """
 
 
 @clock_commands.command("reset")
 @pass_context
 def reset_clock(context: Context) -> None:
-    """Go by the clock again, after it was ahead once; asks first."""
+    """Trust the system clock again after it ran ahead.
+
+    Asks for confirmation first.
+    """
     with context.node() as node:
         click.echo(f"The clock of this machine says {utc(clock())}.")
         click.confirm("Does another clock, not of this machine, say the same?", abort=True)
@@ -202,14 +224,17 @@ def reset_clock(context: Context) -> None:
 def change_password(
     context: Context, new_password_file: Path | None, new_key_file: Path | None, new_key_command: str
 ) -> None:
-    """Seal the node's data key under another password or key."""
-    fresh = Context(password_file=new_password_file, key_file=new_key_file, key_command=new_key_command)
+    """Change the password or key that unlocks this node.
+
+    The node's data key is encrypted again with the new password or key.
+    """
+    new_options = Context(password_file=new_password_file, key_file=new_key_file, key_command=new_key_command)
     with context.store() as store:
         old = context.secret(store)
         store.keyring().unlock(old)
-        if not fresh.names_secret:
+        if not new_options.names_secret:
             click.echo("The new one:", err=True)
-        store.save_keyring(store.keyring().reseal(old, fresh.new_secret()))
+        store.save_keyring(store.keyring().reseal(old, new_options.new_secret()))
         store.log("password_changed", "the node's data key was sealed under another password or key")
     click.echo("changed")
 

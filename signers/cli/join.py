@@ -1,4 +1,4 @@
-"""From nothing to an enrolled node with its first rules, in one command that may be repeated."""
+"""The `join` command, which creates a node, enrols it and writes its first policy. It is safe to repeat."""
 
 import json
 from contextlib import suppress
@@ -33,24 +33,25 @@ _EXAMPLE = Path(policy.__file__).with_name("policy.example.toml")
 @click.option("--start", is_flag=True, help="Then keep it running, as `unit --start` does.")
 @click.pass_context
 def join(ctx: click.Context, url: str, code: str, kind: str, ask_password: bool, start: bool) -> None:
-    """Make a node and enrol it at the site URL with the one-time CODE.
+    """Create a node and enrol it with a coordinator.
 
-    Makes identity, key file (DIR.key) and policy.toml where there are none, and changes none that is there:
-    after a crash or a lost answer repeat the same line.
+    URL is the coordinator's address, and CODE is a one-time enrolment code. Creates the identity, the key
+    file (DIR.key) and policy.toml if they are missing, and never changes existing ones. After a crash or a
+    lost response, run the same command again.
     """
     if start and ask_password:
         raise click.UsageError("nobody is there to type a password when the machine starts: leave one out")
     context = ctx.ensure_object(Context)
     url = check_url(url)
     by_key_file = not (context.names_secret or ask_password)
-    new = replace(context, key_file=context.beside(".key")) if by_key_file else context
-    name, card, page_code = _enrol(context, new, url, code, kind)
+    creation_context = replace(context, key_file=context.beside(".key")) if by_key_file else context
+    name, card, page_code = _enrol(context, creation_context, url, code, kind)
     rules, card_file = context.state / policy.POLICY_FILE, context.state / _CARD_FILE
     if not rules.exists():
         sealing.write_new(rules, _EXAMPLE.read_bytes())
     if not card_file.exists():
         sealing.write_private(card_file, json.dumps(card.to_json(), sort_keys=True))
-    # On a server nobody sits in front of it.
+    # A service signer runs on a server, where nobody would use its web page.
     has_page = kind == "api"
     _print(context, url, name, card, page_code if has_page else "", is_started=start)
     if start:
@@ -58,52 +59,58 @@ def join(ctx: click.Context, url: str, code: str, kind: str, ask_password: bool,
         ctx.invoke(unit, start=True, page=has_page)
 
 
-def _enrol(context: Context, new: Context, url: str, code: str, kind: str) -> tuple[str, HolderCard, str]:
-    """The node's name at the site, its card, and the code of its page.
+def _enrol(
+    context: Context, creation_context: Context, url: str, code: str, kind: str
+) -> tuple[str, HolderCard, str]:
+    """Create the node if needed and enrol it. Return its name, its card and the login code of its web page.
 
-    new: the context, with what shall unlock a node made here.
+    `creation_context` is `context` with the secret that will unlock a newly created node.
 
-    What this made is taken back when the site has certainly not enrolled it. Otherwise it stays: the code
-    works once, and after a lost answer for this very node alone.
+    New files are removed if the coordinator has certainly not enrolled the node. Otherwise they stay: the
+    enrolment code works only once, so after a lost response only this same node can use it again.
     """
-    found = _files(new)
+    paths_before = _files(creation_context)
     with context.store(create=True) as store:
-        # Held while there is no identity yet: nobody else may make one in a folder that is taken back.
-        making = not store.initialised
-        if making and not store.database.lock():
+        # Hold the lock while there is no identity, so that no other process creates one in a folder that may
+        # be removed.
+        creating = not store.initialised
+        if creating and not store.database.lock():
             raise NodeError("already_running", "another process is making this node")
-        asked = False
+        request_sent = False
         try:
-            secret = context.secret(store) if store.initialised else new.new_secret()
+            secret = context.secret(store) if store.initialised else creation_context.new_secret()
             if not store.initialised:
                 create_node(store, secret, kind)
             _check_own(store, url, kind)
             node = Node.unlock(store, secret, context.state)
-            asked = True
+            request_sent = True
             return node.enrol(url, code), store.card(), kept_code(node)
         except BaseException as error:
-            refused = not asked or (isinstance(error, TransportError) and error.refused)
-            # Of a database elsewhere nothing is taken back: the next try finds the identity there.
-            if making and refused and not context.database:
-                _remove(_files(new) - found)
+            refused = not request_sent or (isinstance(error, TransportError) and error.refused)
+            # Nothing is removed if the store is in an external database, where the next attempt finds the
+            # identity.
+            if creating and refused and not context.database:
+                _remove(_files(creation_context) - paths_before)
             raise
 
 
 def _check_own(store: Store, url: str, kind: str) -> None:
-    if (known := store.setting("coordinator")) and known != url:
+    """Raise NodeError if the node belongs to another coordinator or is of another kind."""
+    if (enrolled_url := store.setting("coordinator")) and enrolled_url != url:
         raise NodeError(
-            "joined_elsewhere", f"this node belongs to {known}: give another --state, or `enrol` to move it"
+            "joined_elsewhere",
+            f"this node belongs to {enrolled_url}: give another --state, or `enrol` to move it",
         )
     if store.card().kind != kind:
         raise NodeError("other_kind", f"the node that is here was made with --kind {store.card().kind}")
 
 
 def _files(context: Context) -> set[Path]:
-    """The folder, what is in it, the folders above it and the key file, as far as they exist."""
+    """Return the existing paths among the state folder, its entries, its parents and the key file."""
     folder = context.state.absolute()
     inside = folder.iterdir() if folder.is_dir() else ()
-    own = (folder, *folder.parents, *((context.key_file.absolute(),) if context.key_file else ()))
-    return {path for path in (*inside, *own) if path.exists()}
+    candidates = (folder, *folder.parents, *((context.key_file.absolute(),) if context.key_file else ()))
+    return {path for path in (*inside, *candidates) if path.exists()}
 
 
 def _remove(paths: set[Path]) -> None:
@@ -111,7 +118,7 @@ def _remove(paths: set[Path]) -> None:
         if not path.is_dir():
             path.unlink(missing_ok=True)
             continue
-        # Others may have put something there meanwhile.
+        # Another process may have put a file into the folder in the meantime.
         with suppress(OSError):
             path.rmdir()
 
@@ -134,12 +141,12 @@ def _print(
         ("unit", *(("--page",) if page_code else ()), "--start"),
         "keep the node running, with backups (without systemd: `run`)",
     )
-    for line, why in (
+    for line, purpose in (
         *(() if is_started else (run,)),
         (("pin",), "when the others have joined: compare your words with theirs"),
         (("approve",), "when a request waits for you"),
     ):
-        click.echo(f"  {context.line(*line)}\n      {why}")
+        click.echo(f"  {context.line(*line)}\n      {purpose}")
     if page_code:
         click.echo(f"\nOr on the node's own page, in a browser on this machine, while it runs:\n  {_PAGE}")
         click.echo(f"      opens with the code {page_code}")

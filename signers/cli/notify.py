@@ -1,4 +1,4 @@
-"""Where the node writes to its holder (R33)."""
+"""The `notify` command, which sets the address for the node's notifications to its holder (R33)."""
 
 import click
 
@@ -10,10 +10,13 @@ from signers.vault import channel
 @click.option("--off", is_flag=True, help="Write no more.")
 @pass_context
 def notify(context: Context, off: bool) -> None:
-    """Let the node write to you when a request waits, with a code to approve it by from a phone.
+    """Set where this node sends notifications.
 
-    Asks for the address, which may hold a password: an https:// address that takes a POST, as ntfy's, or any
-    of apprise's (mailtos://...). The coordinator must not know it. A trial message goes there first.
+    The node notifies you when a request is waiting, with a code that lets you approve it from a phone.
+
+    The command prompts for the address, because it may contain a password. Use an https:// URL that accepts a
+    POST, such as an ntfy topic, or any apprise URL (mailtos://...). The coordinator must not know the
+    address. A test message is sent first.
     """
     with context.node() as node:
         if off:

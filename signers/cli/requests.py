@@ -1,4 +1,4 @@
-"""Requests: what waits for the operator, and what the operator says."""
+"""Commands that list, show, approve and reject requests, freeze a vault, and serve the approval page."""
 
 from contextlib import suppress
 
@@ -21,7 +21,10 @@ from signers.vault.node import Node
 @click.option("--all", "show_all", is_flag=True, help="Also those that are over.")
 @pass_context
 def requests(context: Context, show_all: bool) -> None:
-    """List requests, those that wait for you first. Needs no password."""
+    """List requests, with those that need your decision first.
+
+    Needs no password.
+    """
     with context.store() as store:
         records = store.requests.all(open_only=not show_all)
         for record in sorted(records, key=lambda each: not standing.waits(store, each)):
@@ -35,7 +38,10 @@ def requests(context: Context, show_all: bool) -> None:
 @click.argument("request")
 @pass_context
 def show(context: Context, request: str) -> None:
-    """Print what REQUEST (its id, or its digest's beginning) would do. Needs no password."""
+    """Show what REQUEST would do.
+
+    REQUEST is a request ID or a prefix of its digest. Needs no password.
+    """
     with context.store() as store:
         record = _find(store, request)
         click.echo(standing.in_words(store, record))
@@ -47,9 +53,9 @@ def show(context: Context, request: str) -> None:
 @click.option("--yes", is_flag=True, help="Do not ask again.")
 @pass_context
 def approve(context: Context, request: str | None, yes: bool) -> None:
-    """Check REQUEST, show it, and approve it in the name of this holder.
+    """Verify, show and approve REQUEST for this holder.
 
-    Without REQUEST: the one that waits for you.
+    Without REQUEST, the command takes the one request that is waiting for you.
     """
     if yes and not request:
         raise click.UsageError("--yes is for a REQUEST that you name")
@@ -68,7 +74,10 @@ def approve(context: Context, request: str | None, yes: bool) -> None:
 @click.option("--reason", required=True, help="What the others are told.")
 @pass_context
 def withdraw(context: Context, request: str, reason: str) -> None:
-    """Take back the approval of REQUEST before it runs; without this holder others may still go on."""
+    """Withdraw your approval of REQUEST before it runs.
+
+    The other holders may still be able to continue without you.
+    """
     with context.node() as node:
         node.withdraw(_find(node.store, request), reason)
         _deliver(node, "withdrawn")
@@ -79,7 +88,10 @@ def withdraw(context: Context, request: str, reason: str) -> None:
 @click.option("--reason", required=True, help="What the others are told.")
 @pass_context
 def reject(context: Context, request: str, reason: str) -> None:
-    """Reject REQUEST: this node will never take part in it, even if it approved before."""
+    """Reject REQUEST permanently.
+
+    This node will never take part in it, even if it approved the request earlier.
+    """
     with context.node() as node:
         node.reject(_look_for(node, request), reason)
         _deliver(node, "rejected")
@@ -91,9 +103,11 @@ def reject(context: Context, request: str, reason: str) -> None:
 @click.option("--yes", is_flag=True, help="Do not ask again.")
 @pass_context
 def freeze(context: Context, vault: str, reason: str, yes: bool) -> None:
-    """Stop VAULT (its id): no node that hears of it signs, exports, or adds or erases a group.
+    """Freeze VAULT, so that it stops signing.
 
-    What heals the vault goes on. The next PolicyChange that the Main group approves lifts it.
+    VAULT is the vault's ID. Every node that learns of the freeze refuses to sign, to export, and to add or
+    erase a group. Requests that repair the vault still run. The next PolicyChange that the Main group
+    approves lifts the freeze.
     """
     with context.node() as node:
         if not yes:
@@ -122,7 +136,10 @@ def freeze(context: Context, vault: str, reason: str, yes: bool) -> None:
 )
 @pass_context
 def confirm_page(context: Context, port: int, keep: bool, only_code: bool, revoke: bool) -> None:
-    """Show what waits on a page in a browser on this machine, until interrupted; approve or reject there."""
+    """Serve a local web page to approve or reject requests.
+
+    Open the page in a browser on this machine. It is served until you interrupt the command.
+    """
     only_code = only_code or revoke
     port = port or (NODE_PAGE_PORT if keep or only_code else 0)
     with context.node() as node, suppress(Stopped), stopping():
@@ -139,21 +156,26 @@ def _announce(address: str, code: str) -> None:
 
 
 def _waiting(node: Node) -> RequestRecord:
-    """The one request that the operator is to decide. Raises NodeError nothing_waits, several_wait."""
+    """Return the only request that is waiting for the operator's decision.
+
+    Raises NodeError `nothing_waits` or `several_wait`.
+    """
     if node.store.setting("coordinator"):
         with suppress(TransportError):
             node.take_in_requests()
-    found = [each for each in node.store.requests.all(open_only=True) if standing.waits(node.store, each)]
-    if not found:
+    waiting = [
+        record for record in node.store.requests.all(open_only=True) if standing.waits(node.store, record)
+    ]
+    if not waiting:
         raise NodeError("nothing_waits", "no request waits for you; `requests --all` shows why others do not")
-    if len(found) > 1:
-        ids = ", ".join(each.request_id for each in found)
-        raise NodeError("several_wait", f"{len(found)} requests wait for you, name one: {ids}")
-    return found[0]
+    if len(waiting) > 1:
+        ids = ", ".join(record.request_id for record in waiting)
+        raise NodeError("several_wait", f"{len(waiting)} requests wait for you, name one: {ids}")
+    return waiting[0]
 
 
 def _look_for(node: Node, text: str) -> RequestRecord:
-    """As `_find`, but asks the coordinator first where the running node has not heard of it yet."""
+    """Return the request like `_find`, but first sync with the coordinator if the node does not know it."""
     if not node.store.request_ids.matching(text) and node.store.setting("coordinator"):
         with suppress(TransportError):
             node.take_in_requests()
@@ -161,30 +183,34 @@ def _look_for(node: Node, text: str) -> RequestRecord:
 
 
 def _find(store: Store, text: str) -> RequestRecord:
-    """The one request that the operator means. Raises NodeError unknown_request or ambiguous_request."""
-    found = store.request_ids.matching(text)
-    if not found:
+    """Return the request whose ID or digest prefix is `text`.
+
+    Raises NodeError `unknown_request` or `ambiguous_request`.
+    """
+    digests = store.request_ids.matching(text)
+    if not digests:
         raise NodeError("unknown_request", f"this node knows no request {text}")
-    if len(found) > 1:
+    if len(digests) > 1:
         raise NodeError(
-            "ambiguous_request", f"{len(found)} requests begin with {text}: give the whole digest"
+            "ambiguous_request", f"{len(digests)} requests begin with {text}: give the whole digest"
         )
-    record = store.requests.get(found.pop())
+    record = store.requests.get(digests.pop())
     if record is None:
         raise NodeError("unknown_request", f"request {text} has ended, and this node no longer has its text")
     return record
 
 
-def _deliver(node: Node, done: str) -> None:
+def _deliver(node: Node, outcome: str) -> None:
+    """Send the stored decision to the coordinator, and print `outcome` and whether delivery failed."""
     try:
         node.deliver()
     except TransportError as error:
         click.echo(
-            f"{done} and stored; not delivered yet ({error.message}): the running node will try again",
+            f"{outcome} and stored; not delivered yet ({error.message}): the running node will try again",
             err=True,
         )
         return
-    click.echo(done)
+    click.echo(outcome)
 
 
 COMMANDS: tuple[click.Command, ...] = (

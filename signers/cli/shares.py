@@ -1,4 +1,4 @@
-"""What the node holds, and what it has seen of others' faults."""
+"""Commands that list the node's keys, share sets, quarantines and evidence against other participants."""
 
 import json
 from base64 import b64encode
@@ -15,12 +15,12 @@ from signers.errors import NodeError, utc
 from signers.private_keys import shown_key
 from signers.store.outcome import RootKey
 
-# How keys of a curve have children.
+# The child key derivation rules of each curve. The empty string is the default rule.
 _RULES = {SECP256K1.name: ("",), ED25519.name: ("", COBO)}
 
 
 def _keys_at(root: RootKey, path: tuple[int, ...]) -> list[dict[str, str]]:
-    """The key there by each rule."""
+    """Derive the public key at `path` below `root`, once for each derivation rule of its curve."""
     parent = ExtendedPublicKey.parse(root.xpub, root.curve)
     keys = {rule: replace(parent, rule=rule).derive(path) for rule in _RULES[root.curve]}
     return [
@@ -40,7 +40,10 @@ def _keys_at(root: RootKey, path: tuple[int, ...]) -> list[dict[str, str]]:
 @click.option("--path", default="m", callback=a_path, help="Also show the keys there, with their addresses.")
 @pass_context
 def keys(context: Context, as_json: bool, path: tuple[int, ...]) -> None:
-    """Print the root keys of which this node holds certified shares, from its own store."""
+    """Print the root keys of which this node holds shares.
+
+    The keys come from the certified shares in this node's own store.
+    """
     with context.node() as node:
         held = node.keys()
         exported = node.store.anchors.exported()
@@ -50,7 +53,7 @@ def keys(context: Context, as_json: bool, path: tuple[int, ...]) -> None:
                 **vars(key),
                 "root_keys": [vars(root) for root in key.root_keys],
                 "exported_at": exported.get(key.vault_id),
-                "keys_at": [each for root in key.root_keys for each in _keys_at(root, path)],
+                "keys_at": [derived for root in key.root_keys for derived in _keys_at(root, path)],
             }
             for key in held
         ]
@@ -65,13 +68,13 @@ def keys(context: Context, as_json: bool, path: tuple[int, ...]) -> None:
             click.echo(f"  EXPORTED {utc(exported[key.vault_id])}: somebody can sign alone (R19)")
         for root in key.root_keys:
             click.echo(f"  {root.curve:<10} {root.xpub}")
-            for each in _keys_at(root, ()):
-                if each["rule"]:
-                    click.echo(f"  {each['rule']:<10} {each['xpub']}")
-            for each in _keys_at(root, path) if path else ():
-                by = f" by {each['rule']}'s rule" if each["rule"] else ""
-                shown = shown_key(root.curve, bytes.fromhex(each["public_key"]))
-                click.echo(f"    {each['path']}{by}: {shown}")
+            for derived in _keys_at(root, ()):
+                if derived["rule"]:
+                    click.echo(f"  {derived['rule']:<10} {derived['xpub']}")
+            for derived in _keys_at(root, path) if path else ():
+                by = f" by {derived['rule']}'s rule" if derived["rule"] else ""
+                description = shown_key(root.curve, bytes.fromhex(derived["public_key"]))
+                click.echo(f"    {derived['path']}{by}: {description}")
         click.echo(f"  certificate {key.certificate_hash}")
 
 
@@ -79,28 +82,33 @@ def keys(context: Context, as_json: bool, path: tuple[int, ...]) -> None:
 @click.option("--json", "as_json", is_flag=True)
 @pass_context
 def shares(context: Context, as_json: bool) -> None:
-    """List every share set that this node has had, erased ones too. Needs no password."""
+    """List all share sets of this node, including erased ones.
+
+    Needs no password.
+    """
     with context.store() as store:
         records = store.shares.all()
     rows = [
         {
-            "vault_id": each.vault_id,
-            "group_id": each.group_id,
-            "role": each.role,
-            "epoch": each.epoch,
-            "state": each.state,
-            "certificate_hash": Certificate.parse(each.certificate).hash().hex() if each.certificate else "",
-            "erase_at": each.erase_at,
+            "vault_id": record.vault_id,
+            "group_id": record.group_id,
+            "role": record.role,
+            "epoch": record.epoch,
+            "state": record.state,
+            "certificate_hash": Certificate.parse(record.certificate).hash().hex()
+            if record.certificate
+            else "",
+            "erase_at": record.erase_at,
         }
-        for each in records
+        for record in records
     ]
     if as_json:
         click.echo(json.dumps(rows))
         return
-    for row, each in zip(rows, records, strict=True):
-        erased_at = f", to be erased {utc(each.erase_at)}" if each.erase_at and each.sealed else ""
-        click.echo(f"vault {each.vault_id}  {each.role} group {each.group_id}  epoch {each.epoch}")
-        click.echo(f"  {each.state}{erased_at}")
+    for row, record in zip(rows, records, strict=True):
+        erased_at = f", to be erased {utc(record.erase_at)}" if record.erase_at and record.sealed else ""
+        click.echo(f"vault {record.vault_id}  {record.role} group {record.group_id}  epoch {record.epoch}")
+        click.echo(f"  {record.state}{erased_at}")
         click.echo(f"  certificate {row['certificate_hash'] or '(none)'}")
 
 
@@ -108,40 +116,53 @@ def shares(context: Context, as_json: bool) -> None:
 @click.option("--json", "as_json", is_flag=True, help="With the signed messages, to show to others.")
 @pass_context
 def evidence(context: Context, as_json: bool) -> None:
-    """List pairs of signed messages that cannot both be honest (R22). Needs no password."""
+    """List evidence of misbehaviour in ceremonies.
+
+    Each entry is a pair of signed messages that cannot both be honest (R22). Needs no password.
+    """
     with context.store() as store:
         pairs = store.evidence.all()
     if as_json:
         rows = [
-            {**vars(each), "first": b64encode(each.first).decode(), "second": b64encode(each.second).decode()}
-            for each in pairs
+            {**vars(pair), "first": b64encode(pair.first).decode(), "second": b64encode(pair.second).decode()}
+            for pair in pairs
         ]
         click.echo(json.dumps(rows))
         return
-    for each in pairs:
-        click.echo(f"session {each.session_id}  {each.kind}: round {each.round}, participant {each.sender}")
+    for pair in pairs:
+        click.echo(f"session {pair.session_id}  {pair.kind}: round {pair.round}, participant {pair.sender}")
 
 
 @click.group()
 def quarantine() -> None:
-    """Vaults in which this node lacks a set that its peers hold (R30): there it does not deal."""
+    """Manage vaults in which this node has missed a share set.
+
+    Such a vault is quarantined: its other holders have a share set that this node lacks, so this node does
+    not deal shares in it (R30).
+    """
 
 
 @quarantine.command("list")
 @pass_context
 def list_quarantines(context: Context) -> None:
-    """List them and what to do. Needs no password."""
+    """List the quarantined vaults and what to do about each.
+
+    Needs no password.
+    """
     with context.store() as store:
-        for each in store.shares.quarantines():
-            click.echo(f"vault {each.vault_id}  {each.role}, epoch {each.epoch}, since {utc(each.since)}")
-            click.echo(f"  {each.code}: {each.message}")
+        for entry in store.shares.quarantines():
+            click.echo(f"vault {entry.vault_id}  {entry.role}, epoch {entry.epoch}, since {utc(entry.since)}")
+            click.echo(f"  {entry.code}: {entry.message}")
 
 
 @quarantine.command("lift")
 @vault_argument
 @pass_context
 def lift_quarantine(context: Context, vault: str) -> None:
-    """End the quarantine of VAULT, knowing what became of the set that this node lacks."""
+    """Lift the quarantine of VAULT.
+
+    Do this only if you know what happened to the share set that this node lacks.
+    """
     with context.node() as node:
         if not node.store.shares.lift_quarantine(vault):
             raise NodeError("not_quarantined", f"vault {vault} is not in quarantine")

@@ -1,4 +1,4 @@
-"""Whole private keys: those that come in with an Import, those that an Export brings out."""
+"""The `import`, `export` and `private-keys` commands, which handle complete private keys."""
 
 import json
 import sys
@@ -21,7 +21,7 @@ from wire.typed import MARK
 
 @click.group("import")
 def import_() -> None:
-    """Make a private key that you have the key of a vault."""
+    """Import an existing private key into a vault."""
 
 
 @import_.command("bring")
@@ -32,40 +32,41 @@ def import_() -> None:
 @ed25519_hex_option
 @pass_context
 def bring(context: Context, vault: str, curves: tuple[str, ...], ed25519_hex: str | None) -> None:
-    """Ask for the private keys, keep them for an Import into VAULT, and print what its request must name.
+    """Store private keys for an Import into VAULT.
 
-    An xprv, a WIF, hex digits, PKCS#8, Solana's id.json, or a mnemonic with the path of the key behind it.
-    They are erased here once the holders have shares.
+    Prompts for the keys, and prints the values that the Import request must contain. A key can be an xprv, a
+    WIF, hex digits, PKCS#8, Solana's id.json, or a mnemonic followed by the key's derivation path. The keys
+    are erased from this node once the holders have their shares.
     """
     with context.node() as node:
-        brought: list[PrivateKey] = []
+        parsed_keys: list[PrivateKey] = []
         for curve in dict.fromkeys(curves or CURVES):
             key = read_private_key(_ask(f"{curve} private key"), curve, ed25519_hex=ed25519_hex)
-            for words in (key.shown(), *transfers.places_of(node, key)):
-                click.echo(words, err=True)
-            brought.append(key)
-        keys = transfers.bring(node, vault, brought)
+            for line in (key.shown(), *transfers.places_of(node, key)):
+                click.echo(line, err=True)
+            parsed_keys.append(key)
+        keys = transfers.bring(node, vault, parsed_keys)
         node_id = node.identity.node_id
     click.echo(json.dumps({"node_id": node_id, "keys": [key.to_json() for key in keys]}))
 
 
-def _ask(what: str) -> str:
-    """A private key. Raises NodeError bad_encoding, bad_private_key."""
+def _ask(prompt: str) -> str:
+    """Prompt for a private key and return its text. Raises NodeError `bad_encoding` or `bad_private_key`."""
     try:
-        data = _read(what).encode(errors="surrogateescape")
+        data = _read(prompt).encode(errors="surrogateescape")
     except UnicodeDecodeError as error:
         data = error.object
     return text_of(data, "the private key")
 
 
-def _read(what: str) -> str:
-    """What is typed or comes from a file; it may have several lines."""
+def _read(prompt: str) -> str:
+    """Read a key from the terminal or from standard input, where PEM and JSON may span several lines."""
     hidden = sys.stdin.isatty()
-    text: str = click.prompt(what, hide_input=hidden, err=True)
+    text: str = click.prompt(prompt, hide_input=hidden, err=True)
     for start, end in (("-----BEGIN", "-----END"), ("[", "]")):
         while text.lstrip(f"{MARK} ").startswith(start) and end not in text:
             if hidden:
-                # Of what is pasted, a terminal without echo keeps the first line only.
+                # With echo turned off, a terminal passes on only the first line of pasted text.
                 raise NodeError("bad_private_key", "a key of several lines comes from its file: add < FILE")
             text += "\n" + click.prompt("", "", prompt_suffix="", show_default=False, err=True)
     if not hidden:
@@ -75,14 +76,20 @@ def _read(what: str) -> str:
 
 @click.group("export")
 def export() -> None:
-    """Receive the private keys of a vault: whoever has them signs alone, for ever."""
+    """Receive the exported private keys of a vault.
+
+    Anyone who has these keys can sign alone, forever.
+    """
 
 
 @export.command("offer")
 @vault_argument
 @pass_context
 def offer(context: Context, vault: str) -> None:
-    """Make a key that opens one Export of VAULT, and print what its request must name."""
+    """Create a decryption key for one Export of VAULT.
+
+    Prints the values that the Export request must contain.
+    """
     with context.node() as node:
         recipient = transfers.offer(node, vault)
     click.echo(json.dumps(recipient.to_json()))
@@ -94,7 +101,11 @@ def offer(context: Context, vault: str) -> None:
 @click.option("--for-cobo", is_flag=True, help="Ed25519 keys as Cobo's programs read them and derive others.")
 @pass_context
 def open_(context: Context, file: Path, paths: tuple[str, ...], for_cobo: bool) -> None:
-    """Print the private keys in FILE, an Export's package from the site. Look behind you first."""
+    """Decrypt and print the private keys in FILE.
+
+    FILE is the package of an Export, downloaded from the coordinator. Make sure that nobody else can see your
+    screen.
+    """
     with context.node() as node:
         keys = transfers.open_package(node, read_file(file, transfers.MAX_PACKAGE_BYTES))
     for key in keys:
@@ -110,23 +121,29 @@ def open_(context: Context, file: Path, paths: tuple[str, ...], for_cobo: bool) 
 
 @click.group("private-keys")
 def private_keys() -> None:
-    """Whole private keys that wait on this node for an Import or an Export."""
+    """Manage private keys stored for an Import or Export."""
 
 
 @private_keys.command("list")
 @pass_context
 def list_private_keys(context: Context) -> None:
-    """List them, never what they are. Needs no password."""
+    """List the stored keys without revealing them.
+
+    Needs no password.
+    """
     with context.store() as store:
-        for each in store.private_keys.all():
-            click.echo(f"{each.name}  {each.purpose}  vault {each.vault_id}  {utc(each.made_at)}")
+        for key in store.private_keys.all():
+            click.echo(f"{key.name}  {key.purpose}  vault {key.vault_id}  {utc(key.made_at)}")
 
 
 @private_keys.command("forget")
 @click.argument("name")
 @pass_context
 def forget(context: Context, name: str) -> None:
-    """Erase NAME, or the one that begins so."""
+    """Erase the stored key NAME.
+
+    A prefix of the name is enough.
+    """
     with context.node() as node:
         transfers.forget(node, "".join(name.split()).lower())
     click.echo("erased")

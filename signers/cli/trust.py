@@ -1,4 +1,4 @@
-"""Whom the node believes: pinned peers, and the anchors of vaults (R5, R6)."""
+"""Commands that manage what the node trusts: pinned peers and the trust anchors of vaults (R5, R6)."""
 
 from getpass import getuser
 from pathlib import Path
@@ -37,10 +37,11 @@ _HEARD = (
 def pin(
     context: Context, targets: tuple[str, ...], label: str, checked_how: str | None, kind: str | None
 ) -> None:
-    """Trust other nodes, after you compared their words with their operators.
+    """Trust other nodes after comparing their fingerprints.
 
-    Without a TARGET: shows the nodes that the site knows, and asks about each. TARGET: a node id, or the
-    file with a card (card.json, or info --json, of that node).
+    Compare each fingerprint with the node's operator first. TARGET is a node ID or a file with that node's
+    card (its card.json, or the output of `info --json`). Without a TARGET, the command lists the nodes that
+    the coordinator knows and asks about each one.
     """
     if not targets:
         if label or kind:
@@ -57,8 +58,8 @@ def pin(
             raise NodeError("own_node", "this is the node itself")
         with node.store.database.transaction():
             for peer, name in peers:
-                made = Pin(*peer, name, checked_how, getuser(), node.store.now())
-                node.store.pins.add(made, node.data_key)
+                new_pin = Pin(*peer, name, checked_how, getuser(), node.store.now())
+                node.store.pins.add(new_pin, node.data_key)
         introduces = node.introduces
     for (node_id, signing_key, encryption_key, known_kind), name in peers:
         click.echo(f"pinned {node_id} as {name}, {RUN_BY[known_kind]}")
@@ -69,31 +70,35 @@ def pin(
 
 
 def _compare(context: Context, checked_how: str | None) -> None:
-    """R5: the site hands over cards, which prove their own ids; whose they are only people can tell."""
+    """Fetch the unpinned peers from the coordinator, and pin those that the operator confirms.
+
+    A card proves its own node ID, but only people can verify who operates that node (R5).
+    """
     with context.node() as node:
-        peers = sorted(node.unpinned_peers(), key=lambda each: each.name)
+        peers = sorted(node.unpinned_peers(), key=lambda peer: peer.name)
         if not peers:
             click.echo(
                 "The site knows no node that is not pinned here. Come back when the others have joined."
             )
             return
-        own = node.store.card()
+        own_card = node.store.card()
         click.echo("Compare in person or by telephone, not over anything that the site could change.")
-        click.echo(f"Your own words:\n  {fingerprint_words(own.signing_key, own.encryption_key)}")
-        checked = [each for each in peers if _same_words(each)]
-        if not checked:
+        click.echo(f"Your own words:\n  {fingerprint_words(own_card.signing_key, own_card.encryption_key)}")
+        confirmed = [peer for peer in peers if _same_words(peer)]
+        if not confirmed:
             click.echo("Nothing was pinned.")
             return
         how = checked_how or click.prompt("How did you compare (this is kept with the pins)")
-        node.pin_peers(checked, checked_how=how, pinned_by=getuser())
+        node.pin_peers(confirmed, checked_how=how, pinned_by=getuser())
         introduces = node.introduces
-    for each in checked:
-        click.echo(f"pinned {each.card.node_id} as {each.name}, {RUN_BY[each.card.kind]}")
+    for peer in confirmed:
+        click.echo(f"pinned {peer.card.node_id} as {peer.name}, {RUN_BY[peer.card.kind]}")
     if introduces:
         click.echo(_HEARD)
 
 
 def _same_words(peer: Peer) -> bool:
+    """Print the fingerprint of `peer`, and return whether the operator confirms it."""
     words = fingerprint_words(peer.card.signing_key, peer.card.encryption_key)
     click.echo(f"\n{peer.name}, {RUN_BY[peer.card.kind]}:\n  {words}")
     return click.confirm(f"Did {peer.name} read out these twelve words?")
@@ -103,13 +108,16 @@ def _same_words(peer: Peer) -> bool:
 @click.argument("node_id")
 @pass_context
 def unpin(context: Context, node_id: str) -> None:
-    """Trust the node NODE_ID no longer: requests that name it are refused, also where others introduce it."""
+    """Stop trusting the node NODE_ID.
+
+    Requests that include it are refused, even if other holders introduce it.
+    """
     node_id = node_id.strip()
     with context.node() as node:
         pins = node.store.pins
-        # Whom others introduced stands in a roster that this node has accepted.
-        known = node_id in {each.node_id for each in pins.all()} or node.store.cards.newest(node_id)
-        if not known or node_id in pins.removed():
+        # An introduced node has no pin, but its card is stored from a roster that this node accepted.
+        is_known = node_id in {entry.node_id for entry in pins.all()} or node.store.cards.newest(node_id)
+        if not is_known or node_id in pins.removed():
             raise NodeError("not_pinned", f"{node_id} is not pinned here")
         pins.remove(node_id)
         node.store.log("unpinned", node_id)
@@ -119,32 +127,41 @@ def unpin(context: Context, node_id: str) -> None:
 @click.command()
 @pass_context
 def pins(context: Context) -> None:
-    """List the pinned peers, then those that others have introduced. Needs no password."""
+    """List the pinned peers and the introduced peers.
+
+    Introduced peers are those that other holders have verified. Needs no password.
+    """
     with context.store() as store:
-        known = {each.node_id: each for each in store.pins.all()}
-        for each in known.values():
+        pinned = {each.node_id: each for each in store.pins.all()}
+        for each in pinned.values():
             how = f"{RUN_BY[each.kind]}; checked: {each.checked_how}; by {each.pinned_by}"
             click.echo(f"{each.node_id}  {each.label}  ({how})")
-        for node_id, by in store.introductions.all().items():
-            if node_id not in known:
-                names = ", ".join(known[each].label if each in known else each for each in by)
+        for node_id, introducers in store.introductions.all().items():
+            if node_id not in pinned:
+                names = ", ".join(pinned[each].label if each in pinned else each for each in introducers)
                 click.echo(plain(f"{node_id}  NOT PINNED  (compared by {names})"))
 
 
 @click.group()
 def anchor() -> None:
-    """The keys of vaults that this node knows, and those that it is to join."""
+    """Manage the trust anchors of vaults.
+
+    An anchor identifies the key of a vault that this node knows or is going to join.
+    """
 
 
 @anchor.command("export")
 @vault_argument
 @pass_context
 def export_anchor(context: Context, vault: str) -> None:
-    """Print the anchor of VAULT for a node that is to join its key; the words to compare go to stderr."""
+    """Print the trust anchor of VAULT for a joining node.
+
+    The fingerprint to compare is printed on stderr.
+    """
     with context.node() as node:
-        known = node.anchor(vault)
-    click.echo(known.encode().decode())
-    click.echo(f"words        {known.words()}", err=True)
+        vault_anchor = node.anchor(vault)
+    click.echo(vault_anchor.encode().decode())
+    click.echo(f"words        {vault_anchor.words()}", err=True)
 
 
 @anchor.command("join")
@@ -152,14 +169,18 @@ def export_anchor(context: Context, vault: str) -> None:
 @click.option("--checked-how", help="How you compared the words; asked for if it is not there.")
 @pass_context
 def join_vault(context: Context, vault: str, checked_how: str | None) -> None:
-    """Trust the key of VAULT as the site shows it, after you compared twelve words with a holder of it."""
+    """Fetch and pin the trust anchor of VAULT.
+
+    The anchor comes from the coordinator, so you must first compare its twelve-word fingerprint with a holder
+    of the vault.
+    """
     with context.node() as node:
-        shown = node.offered_anchor(vault)
-        click.echo(f"The words of vault {vault}:\n  {shown.vault_words()}")
+        offered = node.offered_anchor(vault)
+        click.echo(f"The words of vault {vault}:\n  {offered.vault_words()}")
         click.echo("A holder of it finds them with `anchor list`. Ask by telephone, not over the site.")
         click.confirm("Did a holder read out these twelve words?", abort=True)
         how = checked_how or click.prompt("How did you compare (this is kept with the anchor)")
-        node.pin_anchor(shown, checked_how=how, pinned_by=getuser())
+        node.pin_anchor(offered, checked_how=how, pinned_by=getuser())
     click.echo(f"this node knows vault {vault} now, and looks again at what it refused")
 
 
@@ -170,7 +191,10 @@ def join_vault(context: Context, vault: str, checked_how: str | None) -> None:
 )
 @pass_context
 def pin_anchor(context: Context, file: Path, checked_how: str) -> None:
-    """Trust the anchor in FILE (anchor export of a holder): the key that this node is to join."""
+    """Pin the trust anchor in FILE.
+
+    This lets the node join the vault's key. A holder of the vault creates FILE with `anchor export`.
+    """
     try:
         anchor = Anchor.from_json(read_json(file))
     except (CanonicalError, WireError) as error:
@@ -184,7 +208,10 @@ def pin_anchor(context: Context, file: Path, checked_how: str) -> None:
 @anchor.command("list")
 @pass_context
 def list_anchors(context: Context) -> None:
-    """List the known vaults. Needs no password."""
+    """List the vaults that this node knows.
+
+    Needs no password.
+    """
     with context.store() as store:
         for record in store.anchors.all():
             click.echo(f"vault {record.anchor.vault_id}  {_origin(record)}")
@@ -207,8 +234,11 @@ def _print_anchor(anchor: Anchor) -> None:
 
 
 def _read_target(target: str, kind: str | None) -> tuple[str, bytes, bytes, str]:
-    """Node id, keys and kind; the keys are empty for a bare id, which commits to them (R4) but not to the
-    kind."""
+    """Return the node ID, signing key, encryption key and kind for a node ID or a card file.
+
+    For a bare ID the keys are empty. The ID commits to the keys (R4) but not to the kind, so `kind` is then
+    required.
+    """
     path, target = Path(target), target.strip()
     if not path.is_file():
         check_node_id(target)

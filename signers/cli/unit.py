@@ -1,4 +1,4 @@
-"""Units for systemd: the node, and a timer for its backups."""
+"""The `unit` command, which writes systemd units for the node and a timer for its backups."""
 
 import os
 import pwd
@@ -51,9 +51,10 @@ def unit(
     page: bool,
     to: Path | None,
 ) -> None:
-    """Write units for systemd that run this node and back it up when its shares change.
+    """Write systemd units that run and back up this node.
 
-    As root: system units, which run as the owner of the node's folder. Else: units of this user.
+    A new backup is written whenever the node's shares change. For root, the command writes system units that
+    run as the owner of the node's folder. For any other user, it writes user units.
     """
     _check(context, environment_file)
     backups = (backups or context.beside(".backups")).absolute()
@@ -92,7 +93,10 @@ def unit(
 
 
 def _check(context: Context, environment_file: Path | None) -> None:
-    """Only by files: as root, a look into the store would leave files there that its owner cannot write."""
+    """Check that the node exists, and that it can start unattended without a secret in its unit.
+
+    Only files are inspected. Opening the store as root would leave files that the node's owner cannot write.
+    """
     if context.database and not environment_file:
         raise click.UsageError(
             "a unit shows its command line to everybody: put QUORATE_NODE_DATABASE=... into a file of"
@@ -102,7 +106,7 @@ def _check(context: Context, environment_file: Path | None) -> None:
         data = read_file(environment_file)
         text_of(data, environment_file.name)
         if data.startswith(BOM_UTF8):
-            # systemd would take it for a part of the first name, and pass that line over.
+            # systemd would treat the byte order mark as part of the first variable's name and skip that line.
             raise NodeError("bad_encoding", f"{environment_file.name} has a byte order mark: save it without")
     if not context.database and not (context.state / DATABASE_FILE).exists():
         raise NodeError("not_initialised", f"{context.state} holds no node: run init or join first")
@@ -111,16 +115,18 @@ def _check(context: Context, environment_file: Path | None) -> None:
 
 
 def _write(folder: Path, units: dict[str, str]) -> None:
+    """Write the unit files, but refuse to overwrite a hand-written unit or one of another node."""
     for name, text in units.items():
         path = folder / name
-        there = path.read_text(errors="replace") if path.exists() else text
-        if not there.startswith(WRITTEN):
+        existing = path.read_text(errors="replace") if path.exists() else text
+        if not existing.startswith(WRITTEN):
             raise NodeError(
                 "unit_exists", f"{path} was not written by this command: move it away, or use --name"
             )
-        if state_of(there) != state_of(text):
+        if state_of(existing) != state_of(text):
             raise NodeError(
-                "unit_exists", f"{path} runs the node in {state_of(there)}: give this one a --name of its own"
+                "unit_exists",
+                f"{path} runs the node in {state_of(existing)}: give this one a --name of its own",
             )
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -133,15 +139,16 @@ def _write(folder: Path, units: dict[str, str]) -> None:
 
 
 def _make_password(path: Path) -> None:
-    # 128 bits, in words since people will copy them by hand.
+    # The password has 128 bits. It is encoded as words, because people will copy it by hand.
     sealing.write_private(path, Mnemonic("english").generate(128))
 
 
 def _commands(name: str, as_root: bool, page: bool) -> list[tuple[str, ...]]:
+    """Return the commands that enable and restart the units."""
     systemctl = ("systemctl",) if as_root else ("systemctl", "--user")
     units = (f"{name}.service", f"{name}-backup.timer", *([f"{name}-page.service"] if page else []))
     return [
-        # A user's units else end when the user logs out.
+        # Without lingering, a user's units stop when the user logs out.
         *([] if as_root else [("loginctl", "enable-linger")]),
         (*systemctl, "daemon-reload"),
         (*systemctl, "enable", *units),
@@ -152,14 +159,14 @@ def _commands(name: str, as_root: bool, page: bool) -> list[tuple[str, ...]]:
 def _run(commands: list[tuple[str, ...]], context: Context) -> None:
     for command in commands:
         try:
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
-            said = (done.stderr.strip() or "failed").splitlines()[0] if done.returncode else ""
+            result = subprocess.run(command, capture_output=True, text=True, check=False)
+            failure = (result.stderr.strip() or "failed").splitlines()[0] if result.returncode else ""
         except OSError as error:
-            said = str(error.strerror)
-        if said:
+            failure = str(error.strerror)
+        if failure:
             raise NodeError(
                 "not_started",
-                f"{' '.join(command)}: {said}; without systemd: {context.line('run')}",
+                f"{' '.join(command)}: {failure}; without systemd: {context.line('run')}",
             )
 
 

@@ -1,4 +1,4 @@
-"""Wallets of applications' users: the service's signer, and the party on a user's device."""
+"""Commands for end-user wallets: the service's wallet signer, and the party on a user's device."""
 
 import json
 import time
@@ -32,7 +32,10 @@ _CONNECTIONS = 8
 )
 @pass_context
 def wallet_signer(context: Context, coordinator: str) -> None:
-    """Hold the server's shares of wallets, by the rules in DIR/wallets.toml, until stopped."""
+    """Run the signer for the server's shares of user wallets.
+
+    It applies the rules in DIR/wallets.toml and runs until stopped.
+    """
     with context.node() as node, serving(node.store, context.state):
         url = check_url(coordinator) if coordinator else node.store.setting("coordinator")
         if not url:
@@ -91,20 +94,23 @@ def wallet_party(
     own: tuple[str, ...],
     patience: float,
 ) -> None:
-    """Join a room with this device's shares of a wallet. Prints JSON."""
+    """Join a room with this device's shares of a wallet.
+
+    The result is printed as JSON.
+    """
     if export_to is not None and export_to.exists():
         raise click.UsageError(f"{export_to} exists already")
     if [room, new_parties, certificate].count(None) != 2:
         raise click.UsageError("give --room, --new-parties or --certificate")
-    here = context.at(state, key_file)
-    with here.store(create=True) as store:
+    device_context = context.at(state, key_file)
+    with device_context.store(create=True) as store:
         if not store.initialised:
-            create_node(store, here.new_secret(), "api")
+            create_node(store, device_context.new_secret(), "api")
         holder, _ = store.sealed_identity()
-        data_key = store.keyring().unlock(here.secret(store))
-        database = PerThread(lambda: open_database(here.state, here.database))
+        data_key = store.keyring().unlock(device_context.secret(store))
+        database = PerThread(lambda: open_database(device_context.state, device_context.database))
         keys = Keys(database, data_key, domain=DOMAIN, holder=holder)
-        device = Device(keys, HttpRelay(relay), patience, tell=lambda words: click.echo(words, err=True))
+        device = Device(keys, HttpRelay(relay), patience, tell=lambda line: click.echo(line, err=True))
         if certificate is not None:
             click.echo(json.dumps({"certificate_hash": device.adopt(_base64(certificate))}))
             return
@@ -112,8 +118,8 @@ def wallet_party(
             click.echo(json.dumps({"clientKeygenIds": device.new_parties(new_parties or 0)}))
             return
         private_key = text_of(read_private(import_from), import_from.name) if import_from else ""
-        wish = Wish(message, formatted, own, private_key, export_to is not None, ed25519_hex)
-        outcome = device.join(room, wish)
+        params = Wish(message, formatted, own, private_key, export_to is not None, ed25519_hex)
+        outcome = device.join(room, params)
         if export_to is not None:
             write_private(export_to, outcome.private_key)
         click.echo(json.dumps(_shown(outcome)))

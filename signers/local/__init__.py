@@ -1,4 +1,4 @@
-"""Ceremonies that nodes run among themselves in a relay's room, without coordinator, intents or approvals.
+"""Ceremonies that nodes run directly in a room on a relay, without a coordinator, intents or approvals.
 
-Their keys belong to the authority domains `local` (the node's own API users) and `wallet` (R2).
+The keys belong to the authority domains `local` (users of the node's own API) and `wallet` (R2).
 """

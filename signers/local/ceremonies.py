@@ -1,4 +1,4 @@
-"""What a holder does with the keys of one domain in a relay's rooms."""
+"""The operations that a holder runs in a relay room: key generation, import, reshare, signing and export."""
 
 import threading
 from collections.abc import Callable, Iterable, Iterator
@@ -19,16 +19,18 @@ from signers.local.keys import BOUND, NEW, RUNNING, Keys, LocalKey
 from signers.local.meeting import Attendance, Meeting
 from signers.local.relay import Relay
 
-# A ceremony that was cut off is given up after this, like any other (R15).
+# An interrupted ceremony is abandoned after this time, like any other ceremony (R15).
 _DEADLINE_MS = 10 * 60 * 1000
 _PATIENCE_S = 2.0
 
 
 class RoomCeremonies:
-    """Safe for several threads, if the keys' database is.
+    """The room ceremonies for the keys of one domain. Thread-safe if the database of `keys` is.
 
-    now: Unix milliseconds; allow_single: whether a threshold of 1 is taken, which makes every holder the
-    owner.
+    `now` returns the Unix time in milliseconds. `allow_single` permits a threshold of 1, with which every
+    holder can sign alone.
+
+    In the methods, `party_ids` lists the parties that must be in the room. It may omit this party's own ID.
     """
 
     def __init__(self, keys: Keys, now: Callable[[], int], *, allow_single: bool = False) -> None:
@@ -38,109 +40,131 @@ class RoomCeremonies:
         self._busy: set[str] = set()
 
     def create(self, role: str, owner: str = "") -> LocalKey:
-        """A key without a share; others list its `party_id` in the ceremony that gives it one."""
+        """Create a key that has no share yet. Other parties invite it to a ceremony by its `party_id`."""
         return self.keys.create(role, owner, self._now())
 
     def key_gen(
-        self, key: LocalKey, meeting: Meeting, named: Iterable[str], threshold: int, curves: tuple[str, ...]
+        self,
+        key: LocalKey,
+        join_params: Meeting,
+        party_ids: Iterable[str],
+        threshold: int,
+        curves: tuple[str, ...],
     ) -> LocalKey:
-        """A new key for everybody in the room.
+        """Generate a new key with everybody in the room, and return `key` with its share.
 
-        named: party ids, with the own one or without. Raises NodeError has_share, busy; CeremonyFailed.
+        Raises NodeError `has_share` or `busy`, or CeremonyFailed.
         """
         with self._without_share(key):
-            here = self._join(key, meeting, named)
-            context = here.terms.key_gen(threshold, curves, allow_single=self._allow_single)
-            return self._deal(key, here, context)
+            room = self._join(key, join_params, party_ids)
+            context = room.terms.key_gen(threshold, curves, allow_single=self._allow_single)
+            return self._deal(key, room, context)
 
     def import_key(
         self,
         key: LocalKey,
-        meeting: Meeting,
-        named: Iterable[str],
+        join_params: Meeting,
+        party_ids: Iterable[str],
         threshold: int,
         curves: tuple[str, ...],
         private_keys: tuple[bytes, ...] = (),
     ) -> LocalKey:
-        """Shares of a private key that one party in the room has.
+        """Split one party's private key into shares for everybody in the room, and return `key` with its
+        share.
 
-        private_keys: that party's, one scalar a curve; it still knows them afterwards. Raises NodeError
-        has_share, busy; CeremonyFailed.
+        Only that party passes `private_keys`, with one scalar per curve. It still knows them afterwards.
+        Raises NodeError `has_share` or `busy`, or CeremonyFailed.
         """
         with self._without_share(key):
-            here = self._join(key, meeting, named)
-            dealer = find_dealer(here, dealing=bool(private_keys))
-            context = here.terms.import_key(dealer, threshold, curves, allow_single=self._allow_single)
-            return self._deal(key, here, context, imported=private_keys, before=1)
+            room = self._join(key, join_params, party_ids)
+            dealer = find_dealer(room, dealing=bool(private_keys))
+            context = room.terms.import_key(dealer, threshold, curves, allow_single=self._allow_single)
+            return self._deal(key, room, context, imported=private_keys, before=1)
 
-    def refresh(self, key: LocalKey, meeting: Meeting) -> LocalKey:
-        """New shares for the same holders; all of them must be there. The old key stays as it is.
+    def refresh(self, key: LocalKey, join_params: Meeting) -> LocalKey:
+        """Create new shares for the same holders, who must all be in the room.
 
-        Raises NodeError no_share, busy; CeremonyFailed.
+        The new share is returned as a new key, and `key` stays unchanged. Raises NodeError `no_share` or
+        `busy`, or CeremonyFailed.
         """
         with self._working(key):
             share = self.keys.share(key)
-            before = share.statement.context
-            here = self._join(key, meeting, (member.node_id for member in before.participants))
-            context = here.terms.reshare(share.statement, before.threshold, allow_single=self._allow_single)
-            return self._succeed(key, here, context, share)
+            first_round = share.statement.context
+            room = self._join(key, join_params, (member.node_id for member in first_round.participants))
+            context = room.terms.reshare(
+                share.statement, first_round.threshold, allow_single=self._allow_single
+            )
+            return self._succeed(key, room, context, share)
 
-    def reshare(self, key: LocalKey, meeting: Meeting, named: Iterable[str], threshold: int) -> LocalKey:
-        """Shares for everybody in the room, of whom enough hold the key. The old key stays as it is.
+    def reshare(
+        self, key: LocalKey, join_params: Meeting, party_ids: Iterable[str], threshold: int
+    ) -> LocalKey:
+        """Create new shares for everybody in the room, where at least t current holders must be present.
 
-        Raises NodeError no_share, busy; CeremonyFailed.
+        The new share is returned as a new key, and `key` stays unchanged. Raises NodeError `no_share` or
+        `busy`, or CeremonyFailed.
         """
         with self._working(key):
             share = self.keys.share(key)
-            here = self._join(key, meeting, named)
-            introduce(here, key.certificate)
-            context = here.terms.reshare(share.statement, threshold, allow_single=self._allow_single)
-            return self._succeed(key, here, context, share, before=1)
+            room = self._join(key, join_params, party_ids)
+            introduce(room, key.certificate)
+            context = room.terms.reshare(share.statement, threshold, allow_single=self._allow_single)
+            return self._succeed(key, room, context, share, before=1)
 
     def join_key(
-        self, key: LocalKey, meeting: Meeting, named: Iterable[str], old_threshold: int, threshold: int
+        self,
+        key: LocalKey,
+        join_params: Meeting,
+        party_ids: Iterable[str],
+        old_threshold: int,
+        threshold: int,
     ) -> LocalKey:
-        """A share of a key that others in the room hold. Raises NodeError has_share, busy; CeremonyFailed."""
+        """Take part in a reshare as a new holder, and return `key` with its first share.
+
+        Raises NodeError `has_share` or `busy`, or CeremonyFailed.
+        """
         with self._without_share(key):
-            here = self._join(key, meeting, named)
-            source = introduced(here, introduce(here, b""), old_threshold)
-            context = here.terms.reshare(source, threshold, allow_single=self._allow_single)
-            return self._deal(key, here, context, source=source, before=1)
+            room = self._join(key, join_params, party_ids)
+            source = introduced(room, introduce(room, b""), old_threshold)
+            context = room.terms.reshare(source, threshold, allow_single=self._allow_single)
+            return self._deal(key, room, context, source=source, before=1)
 
     def sign(
-        self, key: LocalKey, meeting: Meeting, protocol: str, items: tuple[Item, ...]
+        self, key: LocalKey, join_params: Meeting, protocol: str, items: tuple[Item, ...]
     ) -> tuple[Signature, ...]:
-        """See signers.local.signing."""
-        return signing.sign(self.keys, key, meeting, protocol, items)
+        """Sign `items` with the holders in the room. See `signers.local.signing`."""
+        return signing.sign(self.keys, key, join_params, protocol, items)
 
-    def export(self, key: LocalKey, meeting: Meeting, recipient: str) -> tuple[ExtendedPrivateKey, ...]:
-        """See signers.local.exporting."""
-        return exporting.export(self.keys, key, meeting, recipient)
+    def export(self, key: LocalKey, join_params: Meeting, recipient: str) -> tuple[ExtendedPrivateKey, ...]:
+        """Export the private keys to the party `recipient`. See `signers.local.exporting`."""
+        return exporting.export(self.keys, key, join_params, recipient)
 
     def resume_all(self, relay_at: Callable[[str], Relay]) -> None:
-        """Go on with every ceremony that a crash or a missing message has cut off, as far as its room
-        allows."""
+        """Try to resume every ceremony that a crash or a missing message has interrupted.
+
+        `relay_at` returns the relay for a URL.
+        """
         for key in self.keys.unfinished():
-            # In use by a call, or deleted meanwhile, or still without what it waits for.
+            # The key may be in use by another request, deleted, or still waiting for a message.
             with suppress(NodeError):
                 self.resume(key, relay_at(key.relay), _PATIENCE_S)
 
-    def resume(self, key: LocalKey, relay: Relay, patience_s: float) -> LocalKey:
-        """Go on with the ceremony that a key waits for; the key as it is then.
+    def resume(self, key: LocalKey, relay: Relay, timeout_s: float) -> LocalKey:
+        """Resume the unfinished ceremony of `key`, and return the key in its new state.
 
-        Raises NodeError busy, and unknown_key where the ceremony was given up.
+        Raises NodeError `busy`, or `unknown_key` if the ceremony was abandoned and the key was deleted.
         """
         with self._working(key):
             key = self.keys.get(key.key_id)
             if key.room:
-                self._resume(key, Meeting(relay, key.room, patience_s))
+                self._resume(key, Meeting(relay, key.room, timeout_s))
             return self.keys.get(key.key_id)
 
-    def _resume(self, key: LocalKey, meeting: Meeting) -> None:
+    def _resume(self, key: LocalKey, join_params: Meeting) -> None:
         try:
-            here = Attendance.join(meeting, self.keys.party(key), domain=key.domain, role=key.role)
+            room = Attendance.join(join_params, self.keys.party(key), domain=key.domain, role=key.role)
             run = Run(self.keys, key)
-            run.resume(here)
+            run.resume(room)
             run.finish()
         except CeremonyFailed as error:
             key = self.keys.get(key.key_id)
@@ -151,25 +175,25 @@ class RoomCeremonies:
                 self.keys.change(key, room="", message=error.message)
 
     def adopt(self, key: LocalKey, certificate: bytes) -> LocalKey:
-        """Make a share usable whose certificate another holder has. Raises CeremonyFailed
-        foreign_certificate."""
+        """Activate the pending share of `key` with a certificate obtained from another holder.
+
+        Raises CeremonyFailed `foreign_certificate`.
+        """
         with self._working(key):
             try:
-                found = Certificate.parse(certificate)
-                found.verify()
+                parsed = Certificate.parse(certificate)
+                parsed.verify()
             except MPCError as error:
                 raise CeremonyFailed("foreign_certificate", str(error)) from None
-            if key.state != BOUND or self.keys.stored_share(key).statement != found.statement:
+            if key.state != BOUND or self.keys.stored_share(key).statement != parsed.statement:
                 raise CeremonyFailed(
                     "foreign_certificate", "the certificate is not for the share that waits here"
                 )
-            return self.keys.activate(key, found)
-
-    # helpers
+            return self.keys.activate(key, parsed)
 
     @contextmanager
     def _working(self, key: LocalKey) -> Iterator[None]:
-        """One share-changing ceremony per key at a time (R24). Raises NodeError busy."""
+        """Allow only one share-changing ceremony per key at a time (R24). Raises NodeError `busy`."""
         with self._lock:
             if key.key_id in self._busy:
                 raise NodeError("busy", "another ceremony of this key is running")
@@ -182,6 +206,7 @@ class RoomCeremonies:
 
     @contextmanager
     def _without_share(self, key: LocalKey) -> Iterator[None]:
+        """Lock `key` like `_working`, and raise NodeError `has_share` unless it is in the state NEW."""
         with self._working(key):
             if self.keys.get(key.key_id).state != NEW:
                 raise NodeError(
@@ -189,23 +214,24 @@ class RoomCeremonies:
                 )
             yield
 
-    def _join(self, key: LocalKey, meeting: Meeting, named: Iterable[str]) -> Attendance:
+    def _join(self, key: LocalKey, join_params: Meeting, party_ids: Iterable[str]) -> Attendance:
         party = self.keys.party(key)
-        return Attendance.join(meeting, party, domain=self.keys.domain, role=key.role, named=named)
+        return Attendance.join(join_params, party, domain=self.keys.domain, role=key.role, named=party_ids)
 
     def _succeed(
-        self, key: LocalKey, here: Attendance, context: SessionContext, share: KeyShare, before: int = 0
+        self, key: LocalKey, room: Attendance, context: SessionContext, share: KeyShare, before: int = 0
     ) -> LocalKey:
-        # R24: else a ceremony that nobody goes on with would stand in the way for ever.
+        """Run a dealing that reshares `key`, and store the new share as a separate successor key."""
+        # Otherwise a ceremony that nobody resumes would block the key forever (R24).
         self.keys.drop_begun(key)
         successor = self.keys.create(key.role, key.owner, self._now(), source=key)
         with self._working(successor):
-            return self._deal(successor, here, context, source=share.statement, share=share, before=before)
+            return self._deal(successor, room, context, source=share.statement, share=share, before=before)
 
     def _deal(
         self,
         key: LocalKey,
-        here: Attendance,
+        room: Attendance,
         context: SessionContext,
         *,
         source: Statement | None = None,
@@ -213,23 +239,27 @@ class RoomCeremonies:
         imported: tuple[bytes, ...] = (),
         before: int = 0,
     ) -> LocalKey:
+        """Run a dealing that gives `key` its share.
+
+        On failure the ceremony is abandoned, unless this party has already signed `activated`.
+        """
         run = Run(self.keys, key)
         try:
             run.start(
-                here, context, self._now(), source=source, share=share, imported=imported, before=before
+                room, context, self._now(), source=source, share=share, imported=imported, before=before
             )
             return run.finish()
         except CeremonyFailed as error:
             if run.key.state == BOUND:
                 self.keys.change(run.key, message=error.message)
-                words = f"key {run.key.key_id} waits for the others: {error.message}"
-                raise CeremonyFailed(error.code, words, error.blamed) from None
+                message = f"key {run.key.key_id} waits for the others: {error.message}"
+                raise CeremonyFailed(error.code, message, error.blamed) from None
             run.leave(error)
             self._give_up(run.key)
             raise
 
     def _give_up(self, key: LocalKey) -> None:
-        """Nothing binds this party: what the ceremony left goes."""
+        """Delete what a failed ceremony has stored. The party must not have signed `activated` yet."""
         if key.source:
             self.keys.delete(key)
         else:

@@ -1,8 +1,10 @@
-"""A dealing in a room, in two phases, so that a crash never leaves parties on different shares.
+"""A crash-safe dealing (key generation, import or reshare) in a room.
 
-Whatever is sent was written first (R23). Until this party has signed `activated` it can give up, and then
-nobody gets a certificate. From then on others may hold it: the new share is kept, unusable, until this party
-finds the certificate in the room (R25). The share that it would replace is not touched in any case.
+The dealing has two phases, so that a crash never leaves the parties with different shares. Every message is
+stored before it is sent (R23). Until this party has signed `activated`, it can abandon the dealing, and then
+nobody gets a certificate. After that, others may already hold the certificate, so the new share is stored but
+unusable until this party finds the certificate in the room (R25). The share that it would replace is never
+modified.
 """
 
 from collections.abc import Iterator
@@ -28,10 +30,10 @@ _MAX_STATE = (ROUND_ACTIVATED + 1) * 100 * (MAX_BODY + 4) + 2 * MAX_STATEMENT_BY
 
 @dataclass(frozen=True)
 class Session:
-    """What a restarted party needs to go on.
+    """The stored state from which a party resumes a dealing after a restart.
 
-    before: how many rounds the room had before the dealing's own; state: the machine's; envelopes: of the
-    current round, which are sent again as they were.
+    `before` is the number of room rounds that preceded the dealing. `state` is the serialized protocol state
+    machine. `envelopes` are the messages of the current round, which are resent unchanged.
     """
 
     context: SessionContext
@@ -41,7 +43,7 @@ class Session:
     envelopes: tuple[bytes, ...] = field(repr=False)
 
     def encode(self) -> bytes:
-        """The record, secrets included: the caller encrypts it."""
+        """Serialize the checkpoint. The result contains secrets, so the caller must encrypt it."""
         source = self.source.encode() if self.source else b""
         writer = Writer().u8(1, "version").variable(self.context.encode(), MAX_CONTEXT_BYTES, "context")
         writer.variable(source, MAX_STATEMENT_BYTES, "source").u8(self.before)
@@ -52,7 +54,7 @@ class Session:
 
     @classmethod
     def parse(cls, data: bytes) -> "Session":
-        """Raises EncodingError."""
+        """Parse the output of `encode`. Raises EncodingError."""
         return parse_record(data, _MAX_STATE + MAX_CONTEXT_BYTES + MAX_STATEMENT_BYTES, cls._read)
 
     @classmethod
@@ -62,13 +64,13 @@ class Session:
         encoded = reader.variable(MAX_CONTEXT_BYTES, "context")
         context = parse_record(encoded, MAX_CONTEXT_BYTES, read_context)
         source = reader.variable(MAX_STATEMENT_BYTES, "source")
-        before, state = reader.u8("before"), reader.variable(_MAX_STATE, "state")
+        first_round, state = reader.u8("before"), reader.variable(_MAX_STATE, "state")
         envelopes = tuple(reader.variable(MAX_ENVELOPE, "envelope") for _ in range(reader.u8("envelopes")))
-        return cls(context, Statement.parse(source) if source else None, before, state, envelopes)
+        return cls(context, Statement.parse(source) if source else None, first_round, state, envelopes)
 
 
 class Run:
-    """One party's part in a dealing that gives `key` its share: `start` or `resume`, then `finish`."""
+    """One party's run of a dealing that gives `key` its share. Call `start` or `resume`, then `finish`."""
 
     def __init__(self, keys: Keys, key: LocalKey) -> None:
         self.key = key
@@ -76,7 +78,7 @@ class Run:
 
     def start(
         self,
-        here: Attendance,
+        joined_room: Attendance,
         context: SessionContext,
         now: int,
         *,
@@ -85,37 +87,38 @@ class Run:
         imported: tuple[bytes, ...],
         before: int,
     ) -> None:
-        """Begin, and write it down.
+        """Start the protocol and store its first checkpoint.
 
-        now: Unix milliseconds; source: as for Dealing.start; share: of the source set, if this party has one;
-        imported: as for Dealing.start; before: see Session. Raises CeremonyFailed.
+        `now` is the Unix time in milliseconds. `source` and `imported` are passed to `Dealing.start`. `share`
+        is this party's share of the source set, if it has one. `first_round` is the number of room rounds
+        that preceded the dealing. Raises CeremonyFailed.
         """
-        party = here.visitor.party
-        index = here.terms.roster.index(party.name) + 1
+        party = joined_room.visitor.party
+        index = joined_room.terms.roster.index(party.name) + 1
         dealt = share if any(dealer.index == index for dealer in context.dealers) else None
-        self._channel = here.channel(context.session_id(), context.protocol)
+        self._channel = joined_room.channel(context.session_id(), context.protocol)
         self._session, self._round = Session(context, source, before, b"", ()), before
         with self._told():
             self._machine, step = Dealing.start(
                 context, index, party.sign, source=source, share=dealt, imported=imported
             )
-            room = {"room": here.terms.room_id, "relay": here.visitor.relay.url}
+            room = {"room": joined_room.terms.room_id, "relay": joined_room.visitor.relay.url}
             self._write(step, state=RUNNING, started_at=now, **room)
 
-    def resume(self, here: Attendance) -> None:
-        """Take up what is stored for the key. Raises CeremonyFailed."""
+    def resume(self, room: Attendance) -> None:
+        """Load the stored checkpoint of the key. Raises CeremonyFailed."""
         with self._told():
             self._session = Session.parse(self._keys.open(self.key, "session", self.key.session))
             context, source = self._session.context, self._session.source
-            sign = here.visitor.party.sign
+            sign = room.visitor.party.sign
             self._machine = Dealing.from_bytes(context, self._session.state, sign, source=source)
             self._round = self._machine.round + self._session.before
-        self._channel = here.channel(context.session_id(), context.protocol)
+        self._channel = room.channel(context.session_id(), context.protocol)
 
     def finish(self) -> LocalKey:
-        """The key with its share, once the certificate is there.
+        """Run the remaining rounds until there is a certificate, and return the key with its share.
 
-        Raises CeremonyFailed; `key` says where it stands then.
+        Raises CeremonyFailed. The attribute `key` then shows the state that the key has reached.
         """
         with self._told():
             while True:
@@ -124,17 +127,17 @@ class Run:
                 if step.certificate is not None:
                     self.key = self._keys.activate(self.key, step.certificate)
                     return self.key
-                # R25: from this message on others may hold the certificate.
+                # Once this message is sent, other parties may hold the certificate (R25).
                 bound = self._machine.round == ROUND_ACTIVATED
                 self._write(step, state=BOUND if bound else RUNNING)
 
     def leave(self, reason: CeremonyFailed) -> None:
-        """Tell the others that this party has given up."""
+        """Tell the other parties that this party has abandoned the dealing."""
         self._channel.leave(self._round, reason)
 
     @contextmanager
     def _told(self) -> Iterator[None]:
-        """Whatever ends the run is a CeremonyFailed that names parties by their ids."""
+        """Convert protocol and node errors to CeremonyFailed, which identifies parties by their IDs."""
         try:
             yield
         except (MPCError, NodeError) as error:
@@ -142,9 +145,9 @@ class Run:
             raise told(error, lambda index: members[index - 1].node_id) from None
 
     def _write(self, step: Step, **changes: str | int) -> None:
-        """Store state, share and outgoing bytes together, before anything is sent."""
+        """Store the state, the share and the outgoing envelopes atomically, before anything is sent."""
         self._round = self._machine.round + self._session.before
-        envelopes = self._channel.seal(self._round, {each.to: each.body for each in step.outgoing})
+        envelopes = self._channel.seal(self._round, {message.to: message.body for message in step.outgoing})
         self._session = replace(self._session, state=self._machine.to_bytes(), envelopes=envelopes)
         sealed = {"session": self._keys.seal(self.key, "session", self._session.encode())}
         if step.pending is not None:

@@ -1,21 +1,23 @@
-"""Why a ceremony in a room came to nothing."""
+"""The exception and error codes for ceremonies that fail in a room."""
 
 from signers.errors import NodeError
 
-# Codes that are this package's own; those of mpc.errors and of a relay (docs/vertex-api.md) pass through.
+# The error codes of this package. Codes from `mpc.errors` and from the relay (docs/vertex-api.md) are passed
+# through unchanged.
 TIMED_OUT = "timed_out"
 PEER_LEFT = "peer_left"
 DISAGREEMENT = "disagreement"
 WRONG_ROSTER = "wrong_roster"
 RELAY_CHEATS = "relay_cheats"
-# A relay's own: it has forgotten the room.
+# The relay returns this code when it no longer has the room.
 UNKNOWN_ROOM = "unknown_room"
 
 
 class CeremonyFailed(NodeError):
-    """`code` is stable; blamed: the id of the party at fault, "" where nobody can be named.
+    """A failure of a ceremony in a room, with a stable `code`.
 
-    The blame is what this party saw, no proof.
+    `blamed` is the ID of the party at fault, or "" if no party can be identified. It reflects what this party
+    observed and is not a proof.
     """
 
     def __init__(self, code: str, message: str, blamed: str = "") -> None:

@@ -1,4 +1,4 @@
-"""What parties tell each other before a dealing: which key the holders have (R6), or who imports one."""
+"""The round before a dealing, in which parties announce the key that they hold (R6) or will import."""
 
 from collections.abc import Mapping
 
@@ -13,55 +13,62 @@ from wire.room import party_keys
 _PROTOCOL = "introduction/1"
 
 
-def introduce(here: Attendance, certificate: bytes) -> dict[str, bytes]:
-    """Show the certificate of the set that this party holds, b"" for none; what the others show, by id.
+def introduce(room: Attendance, certificate: bytes) -> dict[str, bytes]:
+    """Broadcast this party's certificate, and return the certificates of the other parties by ID.
 
-    Takes round 0 of the room. Raises CeremonyFailed.
+    A party without a share passes b"". The exchange uses round 0 of the room. Raises CeremonyFailed.
     """
-    channel = here.channel(here.terms.digest(_PROTOCOL), _PROTOCOL)
-    shown = channel.exchange(0, channel.seal(0, {BROADCAST: certificate}))
-    return {here.terms.roster[place - 1]: body for place, body in shown.items()}
+    channel = room.channel(room.terms.digest(_PROTOCOL), _PROTOCOL)
+    announced = channel.exchange(0, channel.seal(0, {BROADCAST: certificate}))
+    return {room.terms.roster[position - 1]: body for position, body in announced.items()}
 
 
-def introduced(here: Attendance, shown: Mapping[str, bytes], threshold: int) -> Statement:
-    """The one set whose certificate at least `threshold` of its holders show.
+def introduced(room: Attendance, announced: Mapping[str, bytes], threshold: int) -> Statement:
+    """Return the statement of the one share set that at least `threshold` of its holders announced.
 
-    What a new party believes rests on the ids that its caller named: t of them together can sign with the key
-    anyway. Raises CeremonyFailed.
+    A new party's trust rests on the party IDs that its caller listed. This is enough, because t of those
+    parties can sign with the key anyway. Raises CeremonyFailed.
     """
     certificates: dict[bytes, Certificate] = {}
-    for name, encoded in shown.items():
+    for party_id, encoded in announced.items():
         if not encoded:
             continue
         try:
             certificate = Certificate.parse(encoded)
             if certificate.hash() not in certificates:
                 certificate.verify()
-            members = {each.node_id: each.verify_key for each in certificate.statement.context.participants}
-            if members.get(name) != party_keys(name)[0]:
+            members = {
+                member.node_id: member.verify_key for member in certificate.statement.context.participants
+            }
+            if members.get(party_id) != party_keys(party_id)[0]:
                 raise WireError("certificate", "is not of a key that this party holds")
         except (MPCError, WireError) as error:
-            raise CeremonyFailed("invalid_certificate", f"{name} shows no key: {error}", name) from None
+            raise CeremonyFailed(
+                "invalid_certificate", f"{party_id} shows no key: {error}", party_id
+            ) from None
         certificates[certificate.hash()] = certificate
     if len(certificates) != 1:
         raise CeremonyFailed(DISAGREEMENT, "the holders in the room must all show one and the same key")
     (certificate,) = certificates.values()
     context = certificate.statement.context
-    if (context.domain, context.role) != (here.terms.domain, here.terms.role):
+    if (context.domain, context.role) != (room.terms.domain, room.terms.role):
         raise CeremonyFailed("foreign_key", "the key belongs to another domain or scheme")
-    if context.threshold != threshold or sum(map(bool, shown.values())) < threshold:
+    if context.threshold != threshold or sum(map(bool, announced.values())) < threshold:
         raise CeremonyFailed(
             WRONG_ROSTER, f"the key's threshold is {context.threshold}, and so many holders must be here"
         )
     return certificate.statement
 
 
-def find_dealer(here: Attendance, *, dealing: bool) -> str:
-    """The one party that says that it has the key to import. Raises CeremonyFailed."""
-    shown = introduce(here, b"dealer" if dealing else b"")
-    dealers = [name for name, said in shown.items() if said]
+def find_dealer(room: Attendance, *, dealing: bool) -> str:
+    """Return the ID of the only party that announces a key to import.
+
+    `dealing` is true if this party has the key. Raises CeremonyFailed.
+    """
+    announced = introduce(room, b"dealer" if dealing else b"")
+    dealers = [party_id for party_id, body in announced.items() if body]
     if dealing:
-        dealers.append(here.visitor.party.name)
+        dealers.append(room.visitor.party.name)
     if len(dealers) != 1:
         raise CeremonyFailed(WRONG_ROSTER, f"an import has one party with a key, not {len(dealers)}")
     return dealers[0]

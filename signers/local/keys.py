@@ -1,4 +1,4 @@
-"""The keys of one authority domain in a node's store: whose they are, and where they stand (R2)."""
+"""Storage for the keys that are used in rooms, with their owners and states, per authority domain (R2)."""
 
 import secrets
 from dataclasses import dataclass, field, replace
@@ -14,20 +14,29 @@ from signers.store.database import Database
 from signers.store.rows import insert, select
 from signers.store.sealing import DataKey, Place
 
-# NEW: an identity without a share; RUNNING: in a ceremony that can be given up; BOUND: this party has signed
-# `activated`, so that others may hold the certificate: only that ends the wait (R25); READY: usable.
+# The states of a key:
+# * NEW: it has a party identity but no share.
+# * RUNNING: it is in a ceremony that can still be abandoned.
+# * BOUND: this party has signed `activated`, so others may hold the certificate. Only the certificate ends
+#   this state (R25).
+# * READY: its share is usable.
 NEW, RUNNING, BOUND, READY = "new", "running", "bound", "ready"
 UNKNOWN_KEY = "unknown_key"
 
 
 @dataclass(frozen=True)
 class LocalKey:
-    """A key of this holder.
+    """One of this holder's keys: a row of the table `local_keys`.
 
-    role: what it is for, bound into its ceremonies; owner: of the user that made it; party_id: what
-    others list this holder by; created_at, started_at: of key and ceremony, Unix milliseconds; exported:
-    1 once a share of it went out, for ever and for what is made from it (R19); message: why the ceremony
-    is not over; the rest is sealed, the certificate encoded, each empty where there is none.
+    * `role` is the key's purpose, which is bound into its ceremonies.
+    * `owner` identifies the API user who created the key, or the wallet that it belongs to.
+    * `party_id` is the ID by which other parties list this holder.
+    * `source` is the ID of the key from which this one was reshared.
+    * `room` and `relay` locate an unfinished ceremony, and `message` explains why it has not finished.
+    * `created_at` and `started_at` are the Unix milliseconds at which the key and its ceremony began.
+    * `exported` is 1 once a share was sent for an export. It is permanent, and successors inherit it (R19).
+    * `party`, `session`, `share` and `pairs` are encrypted, and `certificate` is encoded. Each is empty if
+      the key has none.
     """
 
     key_id: str
@@ -51,13 +60,15 @@ class LocalKey:
 
 
 def unknown_key() -> NodeError:
-    """Of a key that is not there, and of one that the caller may not know of: in the same words."""
+    """Return the error for a missing key. A key that the caller may not see gets the same error."""
     return NodeError(UNKNOWN_KEY, "there is no such key")
 
 
 class Keys:
-    """The keys of `domain`; no other domain's are visible here (R2). holder: whose store it is, bound into
-    what is sealed."""
+    """The stored keys of one `domain`. Keys of other domains are not visible through it (R2).
+
+    `holder` is the ID of the node that owns the store. It is bound into all encrypted values.
+    """
 
     def __init__(self, database: Database, data_key: DataKey, *, domain: str, holder: str) -> None:
         self.database, self.domain = database, domain
@@ -73,8 +84,11 @@ class Keys:
         party: Party | None = None,
         source: LocalKey | None = None,
     ) -> LocalKey:
-        """A new key, of a new party unless told otherwise; `source`: what it is made from, by the same
-        party. now: Unix milliseconds."""
+        """Store and return a new key without a share.
+
+        With `source`, the new key is a successor of that key and uses the same party. Otherwise it uses
+        `party`, or a newly generated one. `now` is the Unix time in milliseconds.
+        """
         party = self.party(source) if source else party or Party.generate()
         key = LocalKey(
             key_id=secrets.token_hex(16),
@@ -91,20 +105,20 @@ class Keys:
         return key
 
     def put_back(self, key: LocalKey, party: Party, share: KeyShare, certificate: Certificate) -> None:
-        """A usable key from a backup, under the id that its user knows."""
-        known = replace(key, state=READY, certificate=certificate.encode())
+        """Store a usable key from a backup, under its original key ID."""
+        restored = replace(key, state=READY, certificate=certificate.encode())
         party_secret, secret = self.seal(key, "party", party.secret), self.seal(key, "share", share.encode())
-        self._insert(replace(known, party=party_secret, share=secret))
+        self._insert(replace(restored, party=party_secret, share=secret))
 
     def _insert(self, key: LocalKey) -> None:
         insert(self.database, "local_keys", vars(key))
 
     def get(self, key_id: str) -> LocalKey:
-        """Raises NodeError unknown_key."""
-        found = self._where("key_id = ?", key_id)
-        if not found:
+        """Return the key with this ID. Raises NodeError `unknown_key`."""
+        keys = self._where("key_id = ?", key_id)
+        if not keys:
             raise unknown_key()
-        return found[0]
+        return keys[0]
 
     def of(self, owner: str) -> list[LocalKey]:
         return self._where("owner = ?", owner)
@@ -113,52 +127,57 @@ class Keys:
         return self._where("1 = ?", 1)
 
     def with_root_key(self, root_key: bytes) -> list[LocalKey]:
-        """The usable ones that are shares of this key."""
+        """Return the usable keys that are shares of the public key `root_key`."""
         return [
             key
             for key in self.all()
             if key.state == READY
-            and any(each.root_key == root_key for each in Certificate.parse(key.certificate).statement.curves)
+            and any(
+                result.root_key == root_key for result in Certificate.parse(key.certificate).statement.curves
+            )
         ]
 
     def unfinished(self) -> list[LocalKey]:
-        """Keys whose ceremony was cut off, or waits for others."""
+        """Return the keys whose ceremony was interrupted or is waiting for other parties."""
         return self._where("room <> ?", "")
 
     def change(self, key: LocalKey, **changes: object) -> LocalKey:
-        """Write some fields of a key. Raises NodeError unknown_key if it is gone."""
+        """Update the given fields and return the key. Raises NodeError `unknown_key` if it was deleted."""
         names = ", ".join(f"{name} = ?" for name in changes)
-        sql = f"UPDATE local_keys SET {names} WHERE domain = ? AND key_id = ?"  # noqa: S608 - names of fields
+        # Only field names are interpolated. The values are bound as parameters.
+        sql = f"UPDATE local_keys SET {names} WHERE domain = ? AND key_id = ?"  # noqa: S608
         if not self.database.execute(sql, (*changes.values(), self.domain, key.key_id)):
             raise NodeError(UNKNOWN_KEY, "the key was deleted meanwhile")
         return replace(key, **changes)  # type: ignore[arg-type] # the database would have refused other types
 
     def mark_exported(self, key: LocalKey) -> None:
-        """Somebody may know the whole private key from now on (R19)."""
-        for each in self._where("party_id = ?", key.party_id):
-            self.change(each, exported=1)
+        """Mark all keys of this party as exported, since somebody may now know the private key (R19)."""
+        for party_key in self._where("party_id = ?", key.party_id):
+            self.change(party_key, exported=1)
 
     def delete(self, key: LocalKey) -> None:
-        """Wipe a key with all that is sealed for it; there is no way back."""
+        """Permanently erase a key and all its encrypted data."""
         self.database.execute(
             "DELETE FROM local_keys WHERE domain = ? AND key_id = ?", (self.domain, key.key_id)
         )
         self.database.scrub()
 
     def drop_begun(self, source: LocalKey) -> None:
-        """Wipe what a crash has left of ceremonies with this key, as far as they bind nobody yet (R25)."""
+        """Erase the successors of `source` that a crash left behind before they signed `activated` (R25)."""
         sql = "DELETE FROM local_keys WHERE domain = ? AND source = ? AND state IN (?, ?)"
         if self.database.execute(sql, (self.domain, source.key_id, NEW, RUNNING)):
             self.database.scrub()
 
-    # what is sealed
+    # Access to the encrypted fields.
 
     def party(self, key: LocalKey) -> Party:
         return Party(self.open(key, "party", key.party))
 
     def share(self, key: LocalKey) -> KeyShare:
-        """The share of a usable key, checked against its certificate. Raises NodeError no_share,
-        bad_share_set."""
+        """Decrypt the share of a usable key, and check it against its certificate.
+
+        Raises NodeError `no_share` or `bad_share_set`.
+        """
         if key.state != READY:
             raise NodeError("no_share", "this key has no share that can be used")
         share = self.stored_share(key)
@@ -167,26 +186,27 @@ class Keys:
         return share
 
     def pairs(self, key: LocalKey) -> Pairs | None:
-        """What goes with the share for ECDSA; None after a backup was put back (R30)."""
+        """Decrypt the pairwise OT state for ECDSA. Return None if there is none, as after a restore (R30)."""
         return Pairs.parse(self.open(key, "pairs", key.pairs)) if key.pairs else None
 
     def stored_share(self, key: LocalKey) -> KeyShare:
-        """The share of a key, usable or not. Raises NodeError bad_share_set."""
+        """Decrypt the share of a key in any state. Raises NodeError `bad_share_set`."""
         try:
             return KeyShare.parse(self.open(key, "share", key.share))
         except MPCError as error:
             raise NodeError("bad_share_set", f"the stored share is not valid: {error}") from None
 
     def activate(self, key: LocalKey, certificate: Certificate) -> LocalKey:
-        """Make the stored share usable: this verified certificate is for it (R25)."""
+        """Make the stored share usable. The caller must have verified that `certificate` is for it (R25)."""
         encoded = certificate.encode()
         return self.change(key, state=READY, certificate=encoded, room="", message="", session=b"")
 
     def seal(self, key: LocalKey, kind: str, plaintext: bytes) -> bytes:
+        """Encrypt `plaintext` for the field `kind` of `key`."""
         return self._data_key.seal(self._place(key, kind), plaintext)
 
     def open(self, key: LocalKey, kind: str, sealed: bytes) -> bytes:
-        """Raises NodeError (see DataKey.open)."""
+        """Decrypt a value that `seal` produced. Raises NodeError (see `DataKey.open`)."""
         return self._data_key.open(self._place(key, kind), sealed)
 
     def _place(self, key: LocalKey, kind: str) -> Place:

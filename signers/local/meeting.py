@@ -1,4 +1,4 @@
-"""Entering a room: who is there must be who the caller named."""
+"""Joining a room, and checking that its parties are the ones that the caller listed."""
 
 import time
 from collections.abc import Callable, Iterable
@@ -15,9 +15,10 @@ from signers.local.terms import Terms
 
 @dataclass(frozen=True)
 class Meeting:
-    """A call of this holder to a ceremony.
+    """The relay and room in which a ceremony runs.
 
-    patience_s: how long it may take; binding: see Terms.
+    `patience_s` is the timeout for the whole ceremony. `binding` is extra data that all parties must agree on
+    (see `Terms`).
     """
 
     relay: Relay
@@ -27,40 +28,47 @@ class Meeting:
 
 
 class Attendance:
-    """One party in a full room, and the terms that all in it share."""
+    """One party's connection to a full room, with the session parameters that all its parties share."""
 
-    def __init__(self, visitor: Visitor, terms: Terms) -> None:
-        self.visitor, self.terms = visitor, terms
+    def __init__(self, connection: Visitor, params: Terms) -> None:
+        self.visitor, self.terms = connection, params
 
     @classmethod
     def join(
-        cls, meeting: Meeting, party: Party, *, domain: str, role: str, named: Iterable[str] | None = None
+        cls, join_params: Meeting, party: Party, *, domain: str, role: str, named: Iterable[str] | None = None
     ) -> "Attendance":
-        """Wait until the room is full. named: ids that the caller listed, with this party's own or without
-        it.
+        """Join a room and wait until it is full.
 
-        Raises CeremonyFailed wrong_roster when somebody else is there, or what Visitor.join raises.
+        `party_ids` lists the expected parties, and may omit this party's own ID. Raises CeremonyFailed
+        `wrong_roster` if the room has different parties, or the errors of `Visitor.join`.
         """
-        visitor = Visitor(meeting.relay, meeting.room_id, party, time.monotonic() + meeting.patience_s)
-        roster = visitor.join()
-        here = cls(visitor, Terms(domain, role, meeting.room_id, roster, meeting.binding))
+        connection = Visitor(
+            join_params.relay, join_params.room_id, party, time.monotonic() + join_params.patience_s
+        )
+        roster = connection.join()
+        room = cls(connection, Terms(domain, role, join_params.room_id, roster, join_params.binding))
         if named is not None and {*named, party.name} != set(roster):
             error = CeremonyFailed(WRONG_ROSTER, "the parties in the room are not those that the call names")
-            # No session exists that all could agree on; the others learn that this one means another.
-            here.channel(here.terms.digest("none/1"), "none/1").leave(0, error)
+            # The parties cannot agree on any session. An abort for a placeholder session shows the others
+            # that this party disagrees.
+            room.channel(room.terms.digest("none/1"), "none/1").leave(0, error)
             raise error
-        return here
+        return room
 
     def channel(self, session_id: bytes, protocol: str, first_round: int = 0) -> Channel:
         return Channel(self.visitor, self.terms.roster, session_id, protocol, first_round)
 
 
-def told(error: Exception, name_of: Callable[[int], str]) -> CeremonyFailed:
-    """What ended a session, for the caller and for the other parties. name_of: index in the session -> id."""
+def told(error: Exception, party_id_at: Callable[[int], str]) -> CeremonyFailed:
+    """Convert the error that ended a session into a CeremonyFailed for the caller and the other parties.
+
+    `party_id_at` maps a participant's index in the session to its party ID. Unexpected errors are raised
+    again.
+    """
     if isinstance(error, CeremonyFailed):
         return error
     if isinstance(error, ProtocolAbort):
-        return CeremonyFailed(error.code, error.detail, name_of(error.index) if error.index else "")
+        return CeremonyFailed(error.code, error.detail, party_id_at(error.index) if error.index else "")
     if isinstance(error, NodeError | MPCError):
         return CeremonyFailed(error.code, str(error))
     raise error

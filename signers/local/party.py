@@ -1,4 +1,4 @@
-"""What a party is known by in a room: an Ed25519 and an X25519 key, made for one key."""
+"""The identity of a party in a room: an Ed25519 and an X25519 key, generated for one threshold key."""
 
 from collections.abc import Mapping
 
@@ -15,7 +15,7 @@ SECRET_SIZE = 64
 
 
 class Party:
-    """An unlocked party. name: what others list it by (wire.room.party_id)."""
+    """A party with its private keys. `name` is its public party ID (see `wire.room.party_id`)."""
 
     def __init__(self, secret: bytes) -> None:
         if len(secret) != SECRET_SIZE:
@@ -34,19 +34,19 @@ class Party:
         return cls(SigningKey.generate().encode() + PrivateKey.generate().encode())
 
     def sign(self, message: bytes) -> bytes:
-        """Ed25519 signature, 64 bytes."""
+        """Return the 64-byte Ed25519 signature of `message`."""
         return self._signing_key.sign(message).signature
 
     def ticket(self, room_id: str) -> bytes:
-        """What lets this party into a room."""
+        """Return the signed ticket that admits this party to a room."""
         return make_ticket(self.sign, room_id)
 
     def open_export(
         self, context: ExportContext, statement: Statement, sealed: Mapping[int, bytes]
     ) -> tuple[ExtendedPrivateKey, ...]:
-        """See mpc.export.open_export."""
+        """Decrypt exported shares and return the private keys. See `mpc.export.open_export`."""
         return open_export(context, statement, self._encryption_key, sealed)
 
     def unseal(self, sealed: bytes, position: int, count: int, context: bytes) -> bytes:
-        """See mpc.sealing.unseal_for_all. Raises DecryptionFailed."""
+        """Decrypt a message for this party (see `mpc.sealing.unseal_for_all`). Raises DecryptionFailed."""
         return unseal_for_all(sealed, position, count, self._encryption_key, context)

@@ -1,4 +1,4 @@
-"""Signing in a room. The session lives in this call only: what ends it ends its nonces too (R23)."""
+"""Signing in a room. The session exists only in memory, so its nonces cannot outlive it (R23)."""
 
 from collections.abc import Callable
 
@@ -11,62 +11,63 @@ from signers.local.errors import CeremonyFailed
 from signers.local.keys import Keys, LocalKey
 from signers.local.meeting import Attendance, Meeting, told
 
-# Parties of software 0.1 know the first version only, and begin it in round 0 of the room: the second one
-# leaves these rounds free.
+# Parties that run release 0.1 know only the first ECDSA version, and start it in round 0 of the room. The
+# second version therefore starts in a later round.
 _FIRST_ROUND = {SIGN_ECDSA: 16}
 _OLDER = {SIGN_ECDSA: SIGN_ECDSA_1}
 
 
 class _OlderParty(Exception):
-    """Somebody in the room signs by the older version of the protocol."""
+    """A signal that another party in the room has started the previous version of the protocol."""
 
 
 def sign(
-    keys: Keys, key: LocalKey, meeting: Meeting, protocol: str, items: tuple[Item, ...]
+    keys: Keys, key: LocalKey, join_params: Meeting, protocol: str, items: tuple[Item, ...]
 ) -> tuple[Signature, ...]:
-    """One verified signature for each item, made by everybody in the room; t or more holders must be there.
+    """Sign `items` with everybody in the room, and return one verified signature per item.
 
-    protocol: of mpc.signing.SCHEMES; where a party knows only the version before, that one. Raises NodeError
-    no_share; CeremonyFailed.
+    At least t holders must be present. `protocol` is a key of `mpc.signing.SCHEMES`. If a party knows only
+    the previous version of the protocol, that version is used. Raises NodeError `no_share`, or
+    CeremonyFailed.
     """
-    here = Attendance.join(meeting, keys.party(key), domain=keys.domain, role=key.role)
+    room = Attendance.join(join_params, keys.party(key), domain=keys.domain, role=key.role)
     if protocol not in _OLDER:
-        return _sign(keys, key, here, protocol, items)
+        return _sign(keys, key, room, protocol, items)
     older = _OLDER[protocol]
-    context = here.terms.sign(keys.share(key).statement, older, items)
-    before = here.channel(context.session_id(), older)
+    context = room.terms.sign(keys.share(key).statement, older, items)
+    older_channel = room.channel(context.session_id(), older)
 
     def look_for_older_parties() -> None:
         try:
-            spoken = before.spoken()
+            started = older_channel.spoken()
         except TransportError:
-            return  # the next poll says what is wrong with the relay
-        if spoken:
+            return  # The next poll reports the relay's failure.
+        if started:
             raise _OlderParty
 
     try:
-        return _sign(keys, key, here, protocol, items, look_for_older_parties)
+        return _sign(keys, key, room, protocol, items, look_for_older_parties)
     except _OlderParty:
-        return _sign(keys, key, here, older, items)
+        return _sign(keys, key, room, older, items)
 
 
 def _sign(
     keys: Keys,
     key: LocalKey,
-    here: Attendance,
+    room: Attendance,
     protocol: str,
     items: tuple[Item, ...],
-    meanwhile: Callable[[], None] | None = None,
+    on_poll: Callable[[], None] | None = None,
 ) -> tuple[Signature, ...]:
-    """meanwhile: see Channel.exchange; of the first round."""
-    share, roster = keys.share(key), here.terms.roster
-    context = here.terms.sign(share.statement, protocol, items)
-    channel = here.channel(context.session_id(), protocol, _FIRST_ROUND.get(protocol, 0))
+    """Run one signing session. `on_poll` is passed to `Channel.exchange` in the first round only."""
+    share, roster = keys.share(key), room.terms.roster
+    context = room.terms.sign(share.statement, protocol, items)
+    channel = room.channel(context.session_id(), protocol, _FIRST_ROUND.get(protocol, 0))
     index_of = {roster.index(signer.node_id) + 1: signer.index for signer in context.signers}
-    place_of = {index: place for place, index in index_of.items()} | {BROADCAST: BROADCAST}
+    position_of = {index: position for position, index in index_of.items()} | {BROADCAST: BROADCAST}
 
     def placed(outgoing: tuple[Outgoing, ...]) -> dict[int, bytes]:
-        return {place_of[each.to]: each.body for each in outgoing}
+        return {position_of[message.to]: message.body for message in outgoing}
 
     round = 0
     try:
@@ -76,11 +77,11 @@ def _sign(
         while not machine.finished:
             round = machine.round
             sealed = channel.seal(round, placed(step.outgoing))
-            bodies = channel.exchange(round, sealed, None if round else meanwhile)
-            received = {index_of[place]: body for place, body in bodies.items()}
+            bodies = channel.exchange(round, sealed, None if round else on_poll)
+            received = {index_of[position]: body for position, body in bodies.items()}
             step = keys.bans.receive(context, machine, received)  # R31
     except (CeremonyFailed, MPCError) as error:
-        failed = told(error, lambda index: roster[place_of[index] - 1])
-        channel.leave(round, failed)
-        raise failed from None
+        failure = told(error, lambda index: roster[position_of[index] - 1])
+        channel.leave(round, failure)
+        raise failure from None
     return step.signatures

@@ -1,4 +1,4 @@
-"""What all parties of a room must agree on: the contexts that every message of their session is bound to."""
+"""The parameters that all parties in a room must agree on, and the protocol contexts built from them."""
 
 from dataclasses import dataclass
 
@@ -14,9 +14,9 @@ from wire.room_session import session_digest
 
 @dataclass(frozen=True)
 class Terms:
-    """Where and for what a session runs (R2, R20).
+    """The parameters to which every message of a room session is bound (R2, R20).
 
-    domain, role: of the key; the rest: see wire.room_session.
+    `domain` and `role` are those of the key. For the other fields, see `wire.room_session`.
     """
 
     domain: str
@@ -26,19 +26,24 @@ class Terms:
     binding: bytes = b""
 
     def digest(self, protocol: str) -> bytes:
-        """32 bytes; see wire.room_session."""
+        """Return the 32-byte hash of these parameters and `protocol` (see `wire.room_session`)."""
         return session_digest(protocol=protocol, **vars(self))
 
     def key_gen(self, threshold: int, curves: tuple[str, ...], *, allow_single: bool) -> SessionContext:
-        """Raises CeremonyFailed invalid_parameters."""
+        """Return the context for a key generation. Raises CeremonyFailed `invalid_parameters`."""
         return self._dealing(KEYGEN, threshold, curves, allow_single=allow_single)
 
     def reshare(self, source: Statement, threshold: int, *, allow_single: bool) -> SessionContext:
-        """t holders of `source` in the room deal, in the order of their shares. Raises CeremonyFailed."""
+        """Return the context for a reshare of `source` to everybody in the room.
+
+        The dealers are the t present holders with the lowest share indices. Raises CeremonyFailed.
+        """
         holders = _indices(source)
-        here = sorted((holders[name], place) for place, name in enumerate(self.roster, 1) if name in holders)
+        present = sorted(
+            (holders[name], position) for position, name in enumerate(self.roster, 1) if name in holders
+        )
         needed = source.context.threshold
-        if len(here) < needed:
+        if len(present) < needed:
             raise CeremonyFailed(WRONG_ROSTER, f"{needed} holders of the key must be in the room")
         return self._dealing(
             RESHARE,
@@ -46,21 +51,24 @@ class Terms:
             source.context.curves,
             epoch=source.context.epoch + 1,
             previous_certificate_hash=source.certificate_hash(),
-            dealers=tuple(Dealer(place, index) for index, place in here[:needed]),
+            dealers=tuple(Dealer(position, index) for index, position in present[:needed]),
             allow_single=allow_single,
         )
 
     def import_key(
         self, dealer: str, threshold: int, curves: tuple[str, ...], *, allow_single: bool
     ) -> SessionContext:
-        """dealer: the party that has the private keys. Raises CeremonyFailed."""
+        """Return the context for an import in which the party `dealer` has the private keys.
+
+        Raises CeremonyFailed.
+        """
         dealers = (Dealer(self.roster.index(dealer) + 1, 0),)
         return self._dealing(IMPORT, threshold, curves, dealers=dealers, allow_single=allow_single)
 
     def holders(self, statement: Statement) -> dict[str, int]:
-        """The index of each share in the room, by its holder's id; t or more, and nobody else.
+        """Return the share index of each party in the room, by party ID.
 
-        Raises CeremonyFailed wrong_roster.
+        Raises CeremonyFailed `wrong_roster` unless the room has at least t holders and nobody else.
         """
         indices = _indices(statement)
         if not set(self.roster) <= set(indices):
@@ -70,7 +78,7 @@ class Terms:
         return {name: indices[name] for name in self.roster}
 
     def sign(self, statement: Statement, protocol: str, items: tuple[Item, ...]) -> SigningContext:
-        """Everybody in the room signs. Raises CeremonyFailed."""
+        """Return the context for a session in which everybody in the room signs. Raises CeremonyFailed."""
         indices = sorted(self.holders(statement).values())
         try:
             return SigningContext(
@@ -97,7 +105,8 @@ class Terms:
         allow_single: bool,
     ) -> SessionContext:
         members = tuple(
-            Participant(place, name, party_keys(name)[0]) for place, name in enumerate(self.roster, start=1)
+            Participant(position, name, party_keys(name)[0])
+            for position, name in enumerate(self.roster, start=1)
         )
         try:
             return SessionContext(
@@ -121,5 +130,6 @@ class Terms:
 
 
 def _indices(statement: Statement) -> dict[str, int]:
+    """Return the share index of each holder of a share set, by party ID."""
     receivers = statement.context.participants[: statement.context.receivers]
     return {member.node_id: member.index for member in receivers}

@@ -1,3 +1,1 @@
-"""Wallets of applications' users (domain `wallet`, R2): the signer that holds the server's shares, and the
-client's party.
-"""
+"""End-user wallets (domain `wallet`, R2): the signer for the server's shares, and the client's party."""

@@ -1,6 +1,4 @@
-"""What the wallet signer remembers beside its shares: whose a wallet is, which set is in use, which tokens it
-has seen.
-"""
+"""The wallet signer's records: each wallet's owner and active share set, and the user tokens already used."""
 
 from dataclasses import dataclass
 from hashlib import sha256
@@ -14,8 +12,11 @@ from wire.wallet_order import WalletOrder
 
 @dataclass(frozen=True)
 class WalletRecord:
-    """A wallet. subject: its user; share_set: certificate hash (hex) of the set in use, "" before there is
-    one."""
+    """A row of the table `wallets`.
+
+    `subject` identifies the wallet's user. `share_set` is the hex certificate hash of the active share set,
+    or "" if there is none yet.
+    """
 
     wallet_id: str
     environment_id: str
@@ -24,7 +25,7 @@ class WalletRecord:
 
 
 class Book:
-    """The wallet signer's own records; the coordinator's are claims."""
+    """The wallet signer's own records, which it needs because the coordinator's are untrusted."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -35,7 +36,7 @@ class Book:
         )
 
     def add_wallet(self, wallet_id: str, token: UserToken) -> None:
-        """A new wallet is the user's whose token asked for it; for ever, whatever is asked again."""
+        """Record the user of `token` as the wallet's owner. An existing owner is never changed."""
         record = WalletRecord(wallet_id, token.environment_id, token.subject, share_set="")
         insert(self._database, "wallets", vars(record), once=True)
 
@@ -43,11 +44,13 @@ class Book:
         self._database.execute("UPDATE wallets SET share_set = ? WHERE wallet_id = ?", (share_set, wallet_id))
 
     def use_token(self, token: UserToken, order: WalletOrder, limit: int, now: int) -> None:
-        """Write down that a token starts the ceremony of an order. now: Unix seconds.
+        """Record that `token` starts the ceremony of `order`. Repeating the same order counts once.
 
-        Raises Refusal token_used where it has started `limit` others (R32).
+        `now` is the Unix time in seconds. Raises `Refusal` `token_used` if the token has already started
+        `limit` other ceremonies (R32).
         """
-        # Not the room's id: the site could ask for anything in a room that it has named once.
+        # Use the order's hash instead of the room ID, because the coordinator could reuse a room ID for any
+        # other order.
         order_hash = sha256(order.encode()).digest()
         with self._database.transaction():
             self._database.execute("DELETE FROM wallet_tokens WHERE expires < ?", (now,))
@@ -55,13 +58,15 @@ class Book:
                 "SELECT order_hash FROM wallet_tokens WHERE environment_id = ? AND token_id = ?",
                 (token.environment_id, token.token_id),
             )
-            if order_hash in {found for (found,) in started}:
+            if order_hash in {stored_hash for (stored_hash,) in started}:
                 return
             if len(started) >= limit:
                 raise Refusal(
                     "token_used", f"this token has started {limit} ceremonies, and may start no more"
                 )
-            used = {"environment_id": token.environment_id, "token_id": token.token_id}
+            token_key = {"environment_id": token.environment_id, "token_id": token.token_id}
             insert(
-                self._database, "wallet_tokens", {**used, "order_hash": order_hash, "expires": token.expires}
+                self._database,
+                "wallet_tokens",
+                {**token_key, "order_hash": order_hash, "expires": token.expires},
             )

@@ -1,7 +1,7 @@
-"""The client's party: a device of the user that joins rooms with its own shares.
+"""The client's party: a user's device that joins rooms with its own shares of a wallet.
 
-The room says what it is for. That is a claim of the site's: the device takes part only in what cannot take
-the wallet away from its user, and signs only what the user has given it.
+A room states its purpose, but that is only the coordinator's claim. The device therefore takes part only in
+operations that cannot take the wallet away from its user, and signs only the message that the user gave it.
 """
 
 from collections.abc import Callable
@@ -21,9 +21,14 @@ from wire.wallet_order import Invitation, Operation, WalletOrder
 
 @dataclass(frozen=True)
 class Wish:
-    """What the user wants of a room. message: to sign, None for no signature; formatted: it is the hex of
-    what is signed; own: ids of parties on other devices of the user; private_key: to bring in, as its chain's
-    wallets write it; export: let the whole key come to this device; ed25519_hex: see signers.private_keys.
+    """What the user allows the device to do in a room.
+
+    * `message` is the message to sign, or None for no signature.
+    * `formatted` means that `message` is the hex of the exact bytes to sign.
+    * `own` lists the IDs of parties on the user's other devices.
+    * `private_key` is a key to import, in a format of the chain's wallets.
+    * `export` allows the complete private key to be exported to this device.
+    * `ed25519_hex` is described in `signers.private_keys`.
     """
 
     message: str | None = None
@@ -36,8 +41,10 @@ class Wish:
 
 @dataclass(frozen=True)
 class Outcome:
-    """What came of it. share_set: certificate hash (hex) of the set that was made, else of the one that
-    signed."""
+    """The result of a ceremony on the device.
+
+    `share_set` is the hex certificate hash of the new share set, or of the set that signed or exported.
+    """
 
     order: WalletOrder
     address: str
@@ -47,81 +54,88 @@ class Outcome:
 
 
 class Device:
-    """The shares of one device. keys: of the domain `wallet`, safe for several threads; tell: what the user
-    should read before a key comes in."""
+    """The wallet operations of one device.
+
+    `keys` is a thread-safe key store for the domain `wallet`. `show` displays a line that the user should
+    read before a key is imported.
+    """
 
     def __init__(
         self,
         keys: Keys,
         relay: HttpRelay,
-        patience_s: float,
+        timeout_s: float,
         tell: Callable[[str], None] = lambda words: None,
     ) -> None:
         self._relay, self._tell = relay, tell
-        self._side = Side(keys, relay, patience_s)
+        self._side = Side(keys, relay, timeout_s)
 
     def new_parties(self, count: int) -> list[str]:
-        """Ids for `clientKeygenIds` of a wallet, or of a reshare, that is to come."""
+        """Create `count` parties, and return their IDs for `clientKeygenIds` of a new wallet or a reshare."""
         return [self._side.create().party_id for _ in range(count)]
 
-    def join(self, room_id: str, wish: Wish) -> Outcome:
-        """Take part in what the room is for. The same again, after a crash, goes on or finds what was made.
+    def join(self, room_id: str, params: Wish) -> Outcome:
+        """Join a room and take part in its operation, if `params` allows it.
 
-        Raises NodeError, CeremonyFailed.
+        Calling this again after a crash resumes the ceremony or returns its result. Raises NodeError or
+        CeremonyFailed.
         """
         invitation = self._invitation(room_id)
         order = invitation.order
         if order.operation is Operation.SIGN:
-            return self._sign(invitation, wish)
+            return self._sign(invitation, params)
         if order.operation is Operation.EXPORT:
-            return self._export(invitation, wish)
-        private_key = self._private_key(order, wish)
-        made = self._side.resume(order)
-        if not made:
+            return self._export(invitation, params)
+        private_key = self._private_key(order, params)
+        new_keys = self._side.resume(order)
+        if not new_keys:
             keys = self._parties(order)
-            _check_roster(invitation, keys, wish)
-            made = self._side.make_shares(invitation, keys, private_key)
+            _check_roster(invitation, keys, params)
+            new_keys = self._side.make_shares(invitation, keys, private_key)
         self._keep(order)
-        share_set = statement_of(made[0]).certificate_hash().hex()
-        return Outcome(order, address_of(order, made[0]), share_set)
+        share_set = statement_of(new_keys[0]).certificate_hash().hex()
+        return Outcome(order, address_of(order, new_keys[0]), share_set)
 
     def adopt(self, certificate: bytes) -> str:
-        """Make the new shares usable of a ceremony that ended while this device was off, for longer than its
-        room stands. Returns the certificate's hash, hex.
+        """Activate the pending shares that `certificate` is for, and return its hash in hex.
 
-        certificate: as the site shows it for the ceremony. Raises CeremonyFailed foreign_certificate.
+        This is needed if a ceremony finished while the device was offline, and its room has expired. The
+        coordinator shows the certificate with the ceremony. Raises CeremonyFailed `foreign_certificate`.
         """
-        made, *_ = self._side.adopt(certificate)
-        return statement_of(made).certificate_hash().hex()
+        key, *_ = self._side.adopt(certificate)
+        return statement_of(key).certificate_hash().hex()
 
-    def _sign(self, invitation: Invitation, wish: Wish) -> Outcome:
+    def _sign(self, invitation: Invitation, params: Wish) -> Outcome:
         order = invitation.order
-        if wish.message is None:
+        if params.message is None:
             raise NodeError("message_missing", "this room is there to sign: say what, it takes nobody's word")
-        given = (sha256(wish.message.encode()).hexdigest(), wish.formatted)
-        if given != (order.message_hash, order.formatted):
+        expected = (sha256(params.message.encode()).hexdigest(), params.formatted)
+        if expected != (order.message_hash, order.formatted):
             raise NodeError(
                 "other_message", "the room is there to sign another message than the one you gave"
             )
         shares = self._quorum(invitation)
-        signature = self._side.sign(order, shares, wish.message)
+        signature = self._side.sign(order, shares, params.message)
         self._keep(order)
         return Outcome(order, address_of(order, shares[0]), order.share_set, signature)
 
-    def _export(self, invitation: Invitation, wish: Wish) -> Outcome:
+    def _export(self, invitation: Invitation, params: Wish) -> Outcome:
         order = invitation.order
         shares = self._quorum(invitation)
-        if not wish.export or order.recipient not in {key.party_id for key in shares}:
-            # Whoever gets the key has the wallet.
+        if not params.export or order.recipient not in {key.party_id for key in shares}:
+            # Whoever receives the key controls the wallet.
             raise NodeError(
                 "export_refused", "this room is there to export the key: allow it, to yourself only"
             )
         root = self._side.export(order, shares)
-        found = write_private_key(chain_of(order), root) if root else ""
-        return Outcome(order, address_of(order, shares[0]), order.share_set, private_key=found)
+        private_key = write_private_key(chain_of(order), root) if root else ""
+        return Outcome(order, address_of(order, shares[0]), order.share_set, private_key=private_key)
 
     def _quorum(self, invitation: Invitation) -> list[LocalKey]:
-        """So many shares as the signer's need beside them, the one that an export is for among them."""
+        """Return as many of this device's shares as are needed, with the server's, to reach the threshold.
+
+        The share of an export's recipient comes first.
+        """
         order = invitation.order
         shares = sorted(self._shares(order), key=lambda key: key.party_id != order.recipient)
         return shares[: statement_of(shares[0]).context.threshold - len(invitation.server_ids)]
@@ -149,41 +163,45 @@ class Device:
         return shares
 
     def _parties(self, order: WalletOrder) -> list[LocalKey]:
-        """This device's parties among those that the order names."""
+        """Return this device's parties among those that `order` lists. Raises NodeError `not_invited`."""
         keys = self._shares(order) if order.share_set else []
         keys += [key for key in self._side.keys.of("") if key.state == NEW]
-        found = [key for key in keys if key.party_id in order.client_ids]
-        if not found:
+        invited = [key for key in keys if key.party_id in order.client_ids]
+        if not invited:
             raise NodeError("not_invited", "none of the wallet's parties is on this device")
-        return found
+        return invited
 
-    def _private_key(self, order: WalletOrder, wish: Wish) -> bytes:
-        """What an import deals, empty for all else. Raises NodeError."""
+    def _private_key(self, order: WalletOrder, params: Wish) -> bytes:
+        """Return the scalar to import, or b"" if the order is not an import.
+
+        Raises NodeError if the user asked for a different operation than the order.
+        """
         imports = order.operation is Operation.IMPORT
-        if wish.message is not None or wish.export or bool(wish.private_key) != imports:
+        if params.message is not None or params.export or bool(params.private_key) != imports:
             raise NodeError(
                 "other_purpose", f"this room is there to {order.operation}, and that is not what you ask"
             )
         if not imports:
             return b""
-        key = import_private_key(chain_of(order), wish.private_key, wish.ed25519_hex)
+        key = import_private_key(chain_of(order), params.private_key, params.ed25519_hex)
         self._tell(key.shown())
-        owners = {each.owner for each in self._side.keys.with_root_key(key.public_key)}
+        owners = {existing.owner for existing in self._side.keys.with_root_key(key.public_key)}
         for wallet_id in sorted(owners - {order.wallet_id}):
             self._tell(f"wallet {wallet_id} has it")
         return key.secret
 
     def _keep(self, order: WalletOrder) -> None:
-        # The signer has taken part with this set, so it is the one in use: what it replaced can go (R26).
+        # The wallet signer took part with this share set, so it is active, and the sets that it replaced can
+        # be erased (R26).
         if order.share_set:
             self._side.keep_only(order.wallet_id, order.share_set)
 
 
-def _check_roster(invitation: Invitation, keys: list[LocalKey], wish: Wish) -> None:
-    """Others must never have enough shares to sign without this user, whoever they are (R1, R32)."""
+def _check_roster(invitation: Invitation, keys: list[LocalKey], params: Wish) -> None:
+    """Raise NodeError if the other parties would get enough shares to sign without the user (R1, R32)."""
     order = invitation.order
     everyone = {*order.client_ids, *invitation.server_ids}
-    others = everyone - {key.party_id for key in keys} - set(wish.own)
+    others = everyone - {key.party_id for key in keys} - set(params.own)
     if len(others) >= order.threshold:
         raise NodeError(
             "too_many_others",

@@ -1,4 +1,4 @@
-"""What the coordinator tells the wallet signer: claims, all of them."""
+"""The messages that the coordinator sends to the wallet signer. All of them are untrusted claims."""
 
 from dataclasses import dataclass, field
 from typing import Annotated
@@ -13,7 +13,10 @@ from wire.wallet_order import WalletOrder
 
 @dataclass(frozen=True)
 class Call:
-    """What a user asks for. message: the text to sign, else ""; token: the user's."""
+    """A ceremony that a user has requested.
+
+    `message` is the text to sign, or "" for other operations. `token` is the user's token.
+    """
 
     ceremony_id: str
     order: WalletOrder
@@ -23,7 +26,7 @@ class Call:
 
 @dataclass(frozen=True)
 class Activation(Record):
-    """A share set that the wallet's user has taken into use."""
+    """A notice that a wallet's user has activated a share set."""
 
     wallet_id: Id
     share_set: HexHash
@@ -32,7 +35,10 @@ class Activation(Record):
 
 @dataclass(frozen=True)
 class News:
-    """One answer. unreadable: ceremonies whose order is none that this software knows."""
+    """One response from the coordinator.
+
+    `unreadable` lists the IDs of ceremonies whose order this version cannot parse.
+    """
 
     calls: tuple[Call, ...]
     unreadable: tuple[str, ...]
@@ -40,19 +46,20 @@ class News:
 
     @classmethod
     def parse(cls, value: Json) -> "News":
-        """Raises WireError."""
+        """Parse the JSON body of a response. Raises WireError."""
         fields = Fields(value, "answer")
-        calls = [_call(each) for each in fields.objects("ceremonies", max_length=MAX_WALLET_ITEMS)]
+        parsed = [_call(ceremony) for ceremony in fields.objects("ceremonies", max_length=MAX_WALLET_ITEMS)]
         activated = fields.objects("activations", max_length=MAX_WALLET_ITEMS)
         activations = tuple(map(Activation.from_fields, activated))
         fields.list("errors", max_length=MAX_WALLET_ITEMS)
         fields.integer("server_time")
         fields.end()
-        readable = tuple(call for call in calls if isinstance(call, Call))
-        return cls(readable, tuple(call for call in calls if isinstance(call, str)), activations)
+        requests = tuple(entry for entry in parsed if isinstance(entry, Call))
+        return cls(requests, tuple(entry for entry in parsed if isinstance(entry, str)), activations)
 
 
 def _call(fields: Fields) -> Call | str:
+    """Parse one ceremony, or return only its ID if its order cannot be parsed."""
     ceremony_id = fields.identifier("ceremony_id")
     text = fields.text("order", max_length=1 << 16)
     message = fields.text("message", max_length=MAX_WALLET_MESSAGE, empty=True)

@@ -1,4 +1,4 @@
-"""Private keys as wallets of a chain write them, for what comes in and goes out whole."""
+"""Parsing and formatting of private keys in the formats of each chain's wallets, for import and export."""
 
 from mpc.curves import ED25519
 from mpc.signing import SIGN_BIP340
@@ -8,21 +8,18 @@ from signers.private_keys import PrivateKey
 from wire.chains import Chain
 
 
-def read_private_key(chain: Chain, text: str, ed25519_hex: str | None = None) -> bytes:
-    """The scalar behind a private key of the chain's wallets. Raises NodeError bad_private_key."""
-    return import_private_key(chain, text, ed25519_hex).secret
-
-
 def import_private_key(chain: Chain, text: str, ed25519_hex: str | None = None) -> PrivateKey:
-    """As signers.private_keys reads it; a mnemonic without a path means the first account that wallets of
-    the chain show."""
+    """Parse a private key of `chain` (see `signers.private_keys`).
+
+    A mnemonic without a path means the first account that the chain's wallets show.
+    """
     return private_keys.read_private_key(text, chain.curve, ed25519_hex=ed25519_hex, path=_first(chain))
 
 
 def write_private_key(chain: Chain, root: ExtendedPrivateKey) -> str:
-    """The private key of the wallet's address.
+    """Return the private key of the wallet's address, as hex or as a WIF depending on the chain.
 
-    On Ed25519 it is the scalar in hex: there is no seed, and most other wallets cannot take it.
+    An Ed25519 key is returned as its scalar, because it has no seed. Most other wallets cannot import that.
     """
     key = root.derive(chain.path)
     return key.secret.hex() if chain.curve == ED25519.name or chain.prefix is not None else key.wif()

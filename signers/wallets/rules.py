@@ -1,14 +1,14 @@
-"""The wallet signer's rules: DIR/wallets.toml, written by its operator. What is not in it is refused.
+"""The wallet signer's rules in DIR/wallets.toml, which its operator writes. Everything else is denied.
 
 - `version`: 1.
-- `[[environment]]`: an application whose wallets this signer has a part in:
-    - `id`: the environment's id;
-    - `operations`: of create, import, refresh, reshare, sign, sign-digest, export. sign-digest: signatures of
-      a bare digest, of which this signer cannot tell what it means (R18);
-    - `ceremonies_per_token`: how many ceremonies one token may start; default 1 (R32). Tokens that a user's
-      whole session lives on need more;
-    - `[[environment.issuer]]`: who signs tokens of its users: `name` (the claim iss), `algorithm`,
-      `public_key` (PEM) and optionally `audience`. The coordinator's word about issuers is never asked for.
+- `[[environment]]`: an application for whose wallets this signer holds shares.
+    - `id`: the environment's ID.
+    - `operations`: any of create, import, refresh, reshare, sign, sign-digest and export. sign-digest allows
+      signing a bare digest, whose meaning the signer cannot check (R18).
+    - `ceremonies_per_token`: how many ceremonies one token may start. The default is 1 (R32). A token that
+      lasts for a user's whole session needs a higher value.
+    - `[[environment.issuer]]`: an issuer of user tokens, with `name` (the `iss` claim), `algorithm`,
+      `public_key` (PEM) and optionally `audience`. Issuers are never taken from the coordinator.
 """
 
 from collections.abc import Mapping
@@ -29,7 +29,7 @@ _MAX_CEREMONIES = 1_000_000
 
 @dataclass(frozen=True)
 class EnvironmentRules(Table):
-    """What users of one environment may have this signer do."""
+    """The operations and token issuers that the signer accepts for one environment."""
 
     id: Id
     operations: Annotated[tuple[str, ...], texts(OPERATIONS)]
@@ -43,17 +43,20 @@ class _File(Table):
 
 
 def load_rules(path: Path) -> Mapping[str, EnvironmentRules]:
-    """Environment id -> its rules; none without the file. Raises NodeError bad_policy, naming the entry."""
-    found = read_toml(path, _File) or _File()
-    rules = {each.id: each for each in found.environments}
-    for each in found.environments:
-        if rules[each.id] is not each:
-            raise NodeError("bad_policy", f"environment: {each.id} is there twice")
+    """Load the rules by environment ID. A missing file gives no rules.
+
+    Raises NodeError `bad_policy`, whose message names the invalid entry.
+    """
+    parsed = read_toml(path, _File) or _File()
+    rules = {environment.id: environment for environment in parsed.environments}
+    for environment in parsed.environments:
+        if rules[environment.id] is not environment:
+            raise NodeError("bad_policy", f"environment: {environment.id} is there twice")
     return rules
 
 
 def rules_for(rules: Mapping[str, EnvironmentRules], environment_id: str) -> EnvironmentRules:
-    """Raises Refusal environment_unknown."""
+    """Return the rules of one environment. Raises `Refusal` `environment_unknown`."""
     if environment_id not in rules:
         raise Refusal(
             "environment_unknown", f"wallets.toml has no environment {environment_id}: default deny"

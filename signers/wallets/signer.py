@@ -1,7 +1,8 @@
-"""The wallet signer: a process of its own that holds the server's shares of wallets (R2, R32).
+"""The wallet signer: a separate process that holds the server's shares of end-user wallets (R2, R32).
 
-It asks the coordinator for work like any node, verifies each call itself, and meets the users' parties in
-rooms. It keeps nothing in memory that matters: a ceremony that it does not say it is in is offered again.
+It polls the coordinator for work like any node, verifies each request itself, and joins the users' parties in
+rooms. Losing its memory is harmless, because the coordinator offers a ceremony again unless the signer
+reports it as running.
 """
 
 import logging
@@ -30,7 +31,7 @@ from wire.wallet_order import Invitation, Operation, WalletOrder
 log = logging.getLogger("quorate.wallets")
 
 PATH = "/node/v1/wallets"
-# As long as the coordinator keeps a ceremony open (R15).
+# This matches how long the coordinator keeps a ceremony open (R15).
 _PATIENCE_S = 600.0
 _MAX_CEREMONIES = 200
 _FULL_S = 0.5
@@ -38,7 +39,7 @@ _REPORT_S = 60.0
 
 
 class WalletSigner:
-    """An unlocked wallet signer. keys: of the domain `wallet`, safe for several threads."""
+    """The main loop of the wallet signer. `keys` is a thread-safe key store for the domain `wallet`."""
 
     def __init__(self, keys: Keys, transport: HttpTransport, relay: Relay, rules_path: Path) -> None:
         self._side = Side(keys, relay, _PATIENCE_S)
@@ -49,7 +50,10 @@ class WalletSigner:
         self._activated: set[str] = set()
 
     def run(self, sleep: Callable[[float], None], hold: Callable[[], None]) -> None:
-        """Serve until stopped. hold: see Database. Raises TakenOver."""
+        """Poll the coordinator until the process is stopped.
+
+        `hold` confirms that this process still has the database lock (see `Database`). Raises TakenOver.
+        """
         back_off = BackOff()
         while True:
             try:
@@ -66,75 +70,76 @@ class WalletSigner:
                 sleep(back_off.next_pause())
 
     def exchange(self, wait_ms: int) -> None:
-        """One call to the coordinator; what it brings is begun in threads. Raises TransportError."""
+        """Poll the coordinator once, and start a thread for each new ceremony. Raises TransportError."""
         seen = tuple(self._activated)
-        news = self._call(wait_ms, activated=seen)
+        response = self._call(wait_ms, activated=seen)
         self._activated.difference_update(seen)
-        for ceremony_id in news.unreadable:
+        for ceremony_id in response.unreadable:
             self._report(
                 ceremony_id, "failed", code="malformed_order", detail="no order that this signer knows"
             )
-        for activation in news.activations:
+        for activation in response.activations:
             self._activate(activation)
-        for call in news.calls:
+        for request in response.calls:
             with self._lock:
-                if call.ceremony_id in self._running:
+                if request.ceremony_id in self._running:
                     continue
                 full = len(self._running) >= _MAX_CEREMONIES
                 if not full:
-                    self._running.add(call.ceremony_id)
+                    self._running.add(request.ceremony_id)
             if full:
-                # It is offered again at once; others end meanwhile.
+                # The coordinator offers the ceremony again immediately, so pause while other ceremonies
+                # finish.
                 time.sleep(_FULL_S)
                 return
-            threading.Thread(target=self._serve, args=(call,), daemon=True).start()
+            threading.Thread(target=self._serve, args=(request,), daemon=True).start()
 
-    def _serve(self, call: Call) -> None:
-        """One ceremony from first to last; whatever ends it is told to the coordinator."""
-        order = call.order
+    def _serve(self, request: Call) -> None:
+        """Authorize and run one ceremony, and report its result to the coordinator."""
+        order = request.order
         try:
-            admit(call, load_rules(self._rules_path), self._book, int(time.time()))
-            certificate = self._take_part(call)
-            self._report(call.ceremony_id, "succeeded", certificate=b64encode(certificate).decode())
+            admit(request, load_rules(self._rules_path), self._book, int(time.time()))
+            certificate = self._take_part(request)
+            self._report(request.ceremony_id, "succeeded", certificate=b64encode(certificate).decode())
         except TakenOver:
-            # It is offered to who has taken over; `run` ends this process.
+            # The ceremony will be offered to the process that took over, and `run` ends this process.
             log.error("event=taken_over room=%s", order.room_id)
         except NodeError as error:
             party = error.blamed if isinstance(error, CeremonyFailed) else ""
             log.info("event=ceremony_failed room=%s code=%s", order.room_id, error.code)
             detail = error.message[:MAX_REASON]
-            self._report(call.ceremony_id, "failed", code=error.code, detail=detail, party=party)
+            self._report(request.ceremony_id, "failed", code=error.code, detail=detail, party=party)
         except Exception:
             log.exception("event=ceremony_failed room=%s", order.room_id)
-            self._report(call.ceremony_id, "failed", code="internal", detail="the signer's log says more")
+            self._report(request.ceremony_id, "failed", code="internal", detail="the signer's log says more")
         finally:
             with self._lock:
-                self._running.discard(call.ceremony_id)
+                self._running.discard(request.ceremony_id)
 
-    def _take_part(self, call: Call) -> bytes:
-        """Meet the user's parties; the certificate of what was made, if anything was."""
-        order = call.order
-        if order.operation.makes_shares and (made := self._side.resume(order)):
-            return made[0].certificate
+    def _take_part(self, request: Call) -> bytes:
+        """Run the ceremony with the user's parties. Return the new certificate, or b"" if there is none."""
+        order = request.order
+        if order.operation.makes_shares and (new_keys := self._side.resume(order)):
+            return new_keys[0].certificate
         old, new = self._parties(order)
         if order.recipient in {key.party_id for key in old}:
             raise Refusal("export_refused", "the service is never the one that gets the key")
         self._side.enter(order, [*old, *new])
         ids, new_ids = [key.party_id for key in old], [key.party_id for key in new]
-        self._report(call.ceremony_id, "joined", server_ids=ids, new_server_ids=new_ids)
+        self._report(request.ceremony_id, "joined", server_ids=ids, new_server_ids=new_ids)
         if order.operation.makes_shares:
-            made = self._side.make_shares(Invitation(order, (*ids, *new_ids)), [*old, *new])
-            return made[0].certificate
+            new_keys = self._side.make_shares(Invitation(order, (*ids, *new_ids)), [*old, *new])
+            return new_keys[0].certificate
         if order.operation is Operation.SIGN:
-            self._side.sign(order, old, call.message)
+            self._side.sign(order, old, request.message)
         else:
             self._side.export(order, old)
         return b""
 
     def _parties(self, order: WalletOrder) -> tuple[list[LocalKey], list[LocalKey]]:
-        """Who goes into the room: shares that exist, and parties that get their first one.
+        """Return the server's parties for `order` as two lists: its current parties, and those that join.
 
-        Raises Refusal wallet_not_active.
+        Only a reshare has parties that join. Raises `Refusal` `wallet_not_active`.
         """
         shares: list[LocalKey] = []
         if order.share_set:
@@ -145,16 +150,16 @@ class WalletSigner:
         if order.operation not in (Operation.CREATE, Operation.IMPORT, Operation.RESHARE):
             return shares, []
         shares = shares[: order.server_shares]
-        # What has a source is left of a refresh that a crash cut off, and no party of its own.
+        # A NEW key with a source is left over from an interrupted refresh, and is not a separate party.
         fresh = [key for key in self._side.keys.of(order.wallet_id) if key.state == NEW and not key.source]
         missing = order.server_shares - len(shares)
         fresh += [self._side.create(order.wallet_id) for _ in range(missing - len(fresh))]
-        # A new wallet's parties are its server's ids; in a reshare they are those that join.
+        # Fresh parties are the server's current parties in a new wallet, and the joining ones in a reshare.
         fresh = fresh[:missing]
         return (shares, fresh) if order.share_set else (fresh, [])
 
     def _activate(self, activation: Activation) -> None:
-        """A set has taken the older ones' place: those are erased here (R26)."""
+        """Verify the user's activation of a share set, and erase the sets that it replaces (R26)."""
         try:
             wallet = self._book.wallet(activation.wallet_id)
             if wallet is not None and self._side.shares(activation.wallet_id, activation.share_set):
@@ -163,7 +168,7 @@ class WalletSigner:
                 own_wallet(self._book, activation.wallet_id, token)
                 self._use(activation.wallet_id, activation.share_set)
         except NodeError as error:
-            # The first ceremony of that set does the same.
+            # This is harmless, because the first ceremony that uses the share set also activates it.
             log.info("event=not_activated wallet=%s code=%s", activation.wallet_id, error.code)
         self._activated.add(activation.share_set)
 
@@ -172,8 +177,10 @@ class WalletSigner:
         self._side.keep_only(wallet_id, share_set)
 
     def _report(self, ceremony_id: str, state: str, **fields: Json) -> None:
-        """Tell the coordinator, for a while also one that is away; what it does not hear it asks for
-        again."""
+        """Report a ceremony's state to the coordinator, retrying for up to a minute.
+
+        If the report is lost, the coordinator offers the ceremony again.
+        """
         report: dict[str, Json] = {"ceremony_id": ceremony_id, "state": state}
         report |= {
             "server_ids": [],
