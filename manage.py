@@ -6,7 +6,7 @@ import sys
 
 if __name__ == "__main__":
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "config.settings.embedded")
-    # Reads the settings' module from the environment.
+    # This import reads DJANGO_SETTINGS_MODULE, so it must come after the line above.
     from config.command_line import main
 
     main(sys.argv)

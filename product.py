@@ -1,7 +1,7 @@
-"""What is installed here: its version, and the commands by which people call its programs.
+"""The product's version, and the names and paths of its commands in this installation.
 
-The same code runs from a checkout and from the packages `quorate` and `quorate-signer`, which hold it in a
-folder `tree` (pyproject.toml). Every hint and every page takes the names of commands from here.
+The same code runs from a checkout and from the packages `quorate` and `quorate-signer`, which contain it in a
+folder called `tree` (see pyproject.toml). All hints and pages take command names from this module.
 """
 
 import os
@@ -12,41 +12,45 @@ from pathlib import Path
 VERSION = "0.3.0"
 
 ROOT = Path(__file__).resolve().parent
-# "quorate" or "quorate_signer"; "" in a checkout.
+# The name of the installed package: "quorate" or "quorate_signer". It is "" in a checkout.
 PACKAGE = ROOT.parent.name if ROOT.name == "tree" else ""
 
 
-# Where a node's page is that runs all the time, on its own machine; request pages link there.
+# The local port of a node's permanently running web page. The coordinator's request pages link to it.
 NODE_PAGE_PORT = 47113
-# How long our HTTP servers keep an idle connection. A request that crosses the server's close fails, so the
-# client should be the one to close: Caddy does after 120 seconds. uvicorn's default is 5.
+# How long our HTTP servers keep an idle connection open. A request fails if the server closes the connection
+# at the same moment, so the client should close first. Caddy does so after 120 seconds, and uvicorn's default
+# is 5.
 KEEP_ALIVE_S = 130
 
 
 def command(program: str) -> str:
-    """How a person calls `program` (signer, quickstart, manage, ...), as hints print it."""
+    """Return the command that a user types to run `program` (signer, quickstart, manage, ...)."""
     if PACKAGE:
         return "quorate-signer" if PACKAGE == "quorate_signer" else f"quorate {program}"
     return f"bin/{program}" if os.path.exists(ROOT / "bin" / program) else f"bin/quorate {program}"
 
 
 def command_line(program: str) -> tuple[str, ...]:
-    """The same as the first arguments of a process that may start in any folder."""
+    """Return the arguments that start `program` from any working directory."""
     name, *rest = command(program).split()
     if not PACKAGE:
         return (str(ROOT / name), *rest)
     script = Path(sysconfig.get_path("scripts"), name)
-    # Where pip was told to put scripts elsewhere (--user, --target), the interpreter still finds the package.
+    # If pip installed the scripts elsewhere (--user, --target), the interpreter can still find the package.
     return (str(script), *rest) if script.exists() else (sys.executable, "-m", PACKAGE, *rest)
 
 
 def install_line(extra: str) -> str:
-    """What adds an extra of `quorate-signer` to the environment that runs: pip alone may be another's."""
+    """Return the command that installs an extra of `quorate-signer` into the running environment.
+
+    It names the interpreter, because a plain `pip` may belong to another environment.
+    """
     return f"{sys.executable} -m pip install 'quorate-signer[{extra}]'"
 
 
 def state_folder() -> Path:
-    """Where a program keeps what nobody gave another place: never beside the code of a package."""
+    """Return the default folder for state, which is never inside an installed package."""
     if not PACKAGE:
         return ROOT / "var"
     return Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state", "quorate")

@@ -1,10 +1,11 @@
-"""Lists, filters, search and gets over HTTP: at a thousand requests and at a million, side by side.
+"""Benchmark of the API's lists, filters, search and gets, with a thousand and with a million requests.
 
     .venv/bin/python -m benchmarks.api_lists [--requests 1000000] [--events 5000000] [--rounds 100]
 
-Two databases on one durable Postgres, one site (uvicorn, production settings) before each. A call goes to
-both in turn, so that whatever else the machine does meets both. Prints p50 and p95 in milliseconds of the
-whole call, signed and verified, and the ratio of the p95s, whose bar is 1.5.
+It uses two databases on one durable Postgres, each with its own coordinator (uvicorn, production settings).
+Each request goes to both in turn, so that other load on the machine affects both equally. The output is the
+p50 and p95 in milliseconds of a whole request, including signing and verification, and the ratio of the p95s,
+which should be at most 1.5.
 """
 
 import argparse
@@ -31,7 +32,8 @@ SMALL = 1000
 BAR = 1.5
 _PATIENCE_S = 60.0
 
-# Run where Django is set up, with what `seed` takes: many copies of a request, and a key to read them with.
+# A script that seeds the database with copies of one request, and creates an API key to read them. Its
+# argument is a JSON object with the arguments of `seed`.
 PREPARE = """
 import dataclasses, django, json, sys
 django.setup()
@@ -52,14 +54,14 @@ print(json.dumps({"secret": key.secret, "made": dataclasses.asdict(made)}))
 
 @dataclass
 class Site:
-    """A running site with its client, and what its calls need."""
+    """A running coordinator: its API client, and the IDs that the measured requests use."""
 
     api: Quorate
     ids: dict[str, str]
 
 
 def main() -> None:
-    """Start what is needed, fill, measure, print."""
+    """Start the services, seed both databases, and print the measurements."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -97,7 +99,7 @@ def _site(
         "RESPONSE_SIGNING_KEY": "5a" * 32,
         "DATABASE_URL": with_path(postgres, name),
         "REDIS_URL": redis,
-        # The limit is another subject.
+        # Rate limiting is not what this benchmark measures.
         "API_RATE": "100000",
         "API_BURST": "100000",
     }
@@ -134,14 +136,14 @@ def _response_key(url: str) -> str:
         try:
             with urllib.request.urlopen(f"{url}/.well-known/quorate-response-key", timeout=2) as answer:  # noqa: S310
                 return str(json.load(answer)["public_key"])
-        except OSError:  # not there yet, or slow to begin
+        except OSError:  # The server is still starting.
             if time.monotonic() > end:
                 raise
             time.sleep(0.1)
 
 
 def _ids(url: str) -> dict[str, str]:
-    """A vault, a group and a request from the middle of the database."""
+    """Return the IDs of a vault, group and request from the middle of the table, and a search term."""
     query = (
         "SELECT id, target_group_id::text, vault_id::text, description FROM tss_tssrequest "
         "ORDER BY created_at OFFSET (SELECT count(*) / 2 FROM tss_tssrequest) LIMIT 1"

@@ -1,4 +1,4 @@
-"""Whole ceremonies in this process, timed: both curves, no network, no storage."""
+"""Helpers that run and time whole ceremonies in this process, on both curves, without network or storage."""
 
 import statistics
 import time
@@ -16,8 +16,12 @@ from mpc.session import KEYGEN, RESHARE, Dealer, PairSetup, Participant, Session
 
 @dataclass(frozen=True)
 class Run:
-    """A finished ceremony. seconds, traffic: processor time and bytes sent per participant; shares, pairs: by
-    index; afterwards: processor time in which a participant finishes its pairs, when the run is over."""
+    """The results and cost of a finished ceremony.
+
+    `shares` and `pairs` are keyed by participant index. `seconds` is the CPU time and `traffic` the bytes
+    sent, both per participant. `afterwards` is the CPU time that a participant needs after the ceremony to
+    finish its pairwise ECDSA setup.
+    """
 
     certificate: Certificate
     shares: Mapping[int, KeyShare]
@@ -28,12 +32,15 @@ class Run:
 
 
 def key_gen(threshold: int, size: int, pair_setup: PairSetup = PairSetup.NONE) -> Run:
-    """Raises RuntimeError unless it ends in one valid certificate."""
+    """Run a key generation. Raises RuntimeError unless all participants get the same valid certificate."""
     return _run(_context(KEYGEN, threshold, size, pair_setup=pair_setup))
 
 
 def reshare(base: Run, threshold: int, size: int) -> Run:
-    """Reshare to members 1..size, dealt by the first t of the base's members. Raises RuntimeError."""
+    """Reshare the key of `base` to `size` members, with its first t members as dealers.
+
+    Raises RuntimeError like `key_gen`.
+    """
     source = base.certificate.statement
     dealers = range(1, source.context.threshold + 1)
     context = _context(
@@ -47,15 +54,15 @@ def reshare(base: Run, threshold: int, size: int) -> Run:
 
 
 def print_table(title: str, rows: Sequence[tuple[str, Sequence[Run]]]) -> None:
-    """rows: group and its runs; prints milliseconds, and the bytes that a participant sends."""
+    """Print milliseconds and bytes sent per participant. Each of `rows` is a group's name and its runs."""
     width = max(len(group) for group, _ in rows)
     print(title)
     print(f"{'group':>{width}} {'min':>8} {'median':>8} {'max':>8} {'later':>8} {'bytes':>8}")
     for group, runs in rows:
         seconds = [run.seconds for run in runs]
         later = statistics.median(run.afterwards for run in runs)
-        figures = (1000 * each for each in (min(seconds), statistics.median(seconds), max(seconds), later))
-        print(f"{group:>{width}}", *(f"{figure:8.2f}" for figure in figures), f"{runs[0].traffic:8}")
+        columns = (1000 * each for each in (min(seconds), statistics.median(seconds), max(seconds), later))
+        print(f"{group:>{width}}", *(f"{value:8.2f}" for value in columns), f"{runs[0].traffic:8}")
 
 
 def _key(index: int) -> SigningKey:
@@ -63,7 +70,7 @@ def _key(index: int) -> SigningKey:
 
 
 def signer_of(index: int) -> Callable[[bytes], bytes]:
-    """What a participant signs with."""
+    """Return the function with which participant `index` signs its messages."""
     key = _key(index)
     return lambda message: key.sign(message).signature
 

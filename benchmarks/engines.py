@@ -1,11 +1,12 @@
-"""Signatures of this project beside those of threshold libraries, in one run on the same cores.
+"""Benchmark that compares Quorate's signing speed with threshold libraries, in one run on the same cores.
 
     .venv/bin/python -m benchmarks.engines [--seconds 2] [--runs 3] [--wasm]
 
-An engine is a program that signs one message after another for some seconds, with two signers of a 2 of 3
-key in one process, and prints a line of JSON: benchmarks/engines/ calls the libraries (cargo fetches and
-builds them the first time), benchmarks/sign_alone.py this project's protocol. Each runs alone, then one on
-each core. The whole service comes last. Figures are medians; what cannot be had gets a row that says why.
+An engine is a program that signs messages one after another for a few seconds, with two signers of a 2-of-3
+key in one process, and prints a line of JSON. benchmarks/engines/ calls the libraries, which cargo fetches
+and builds on the first run. benchmarks/sign_alone.py calls Quorate's protocol. Each engine runs alone, and
+then once per core. The whole service is measured last. Results are medians, and an unavailable engine gets a
+row with the reason.
 """
 
 import argparse
@@ -32,12 +33,12 @@ _SERVICE_S = 6
 
 
 class NotMeasured(Exception):
-    """With the reason, for the table."""
+    """An engine that could not be measured. The message is shown in the table."""
 
 
 @dataclass(frozen=True)
 class Line:
-    """What an engine prints."""
+    """The JSON result that an engine prints."""
 
     engine: str
     version: str
@@ -51,7 +52,7 @@ Row = Sequence[object]
 
 
 def main() -> None:
-    """Build, run, print."""
+    """Build and run the engines, and print the table."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -76,7 +77,7 @@ def main() -> None:
 
 
 def table(sources: Mapping[str, Iterable[Row]]) -> Iterator[str]:
-    """Line by line, as the figures come."""
+    """Yield the lines of the Markdown table as the results arrive."""
     yield _text(("engine", "scheme", "a minute", f"{CORES} at once", "processor ms", "leaves out"))
     yield _text(["---"] * 6)
     for name, rows in sources.items():
@@ -92,6 +93,7 @@ def _text(row: Row) -> str:
 
 
 def libraries(seconds: float, runs: int) -> Iterator[Row]:
+    """Build the Rust engine and yield its rows."""
     folder = ROOT / "benchmarks" / "engines"
     output_of(
         "cargo", "build", "--release", "--locked", "--quiet",
@@ -101,6 +103,8 @@ def libraries(seconds: float, runs: int) -> Iterator[Row]:
 
 
 def engine(command: Sequence[str], seconds: float, runs: int) -> Iterator[Row]:
+    """Run the engine `command` for each scheme, and yield one row per scheme."""
+
     def run(scheme: str, copies: int) -> list[Line]:
         with ThreadPoolExecutor(copies) as pool:
             printed = pool.map(lambda _: output_of(*command, scheme, str(seconds)), range(copies))
@@ -111,7 +115,7 @@ def engine(command: Sequence[str], seconds: float, runs: int) -> Iterator[Row]:
 
 
 def figures(alone: Sequence[Sequence[Line]], together: Sequence[Sequence[Line]]) -> Row:
-    """Of runs with one process each, and of runs with one on each core."""
+    """Return a table row from the single-process runs `alone` and the one-per-core runs `together`."""
 
     def a_minute(runs: Sequence[Sequence[Line]]) -> float:
         return statistics.median(sum(60 * line.signatures / line.seconds for line in run) for run in runs)
@@ -123,7 +127,7 @@ def figures(alone: Sequence[Sequence[Line]], together: Sequence[Sequence[Line]])
 
 
 def wasm(runs: int) -> Iterator[Row]:
-    """A signature costs two participants; Node.js uses one core."""
+    """Yield the row of the WASM library. A signature costs two participants' time, on one core."""
     with tempfile.TemporaryDirectory() as folder:
         try:
             spent = 2 * wasm_peer.measure_peer(wasm_peer.install(Path(folder)), 2, 3, runs)["sign"]
@@ -133,6 +137,7 @@ def wasm(runs: int) -> Iterator[Row]:
 
 
 def service(runs: int) -> Iterator[Row]:
+    """Run the throughput benchmark of the whole service, and yield its rows."""
     yield from service_figures(
         output_of(
             sys.executable, "-m", "benchmarks.sign_throughput",
@@ -142,7 +147,10 @@ def service(runs: int) -> Iterator[Row]:
 
 
 def service_figures(printed: str) -> Iterator[Row]:
-    """With its load generator the service cannot spend more processor time than the cores have."""
+    """Yield table rows from the output of the throughput benchmark.
+
+    The CPU time is an upper bound: the service and its load generator cannot use more than all cores.
+    """
     for scheme, name in SCHEMES.items():
         found = re.findall(rf"^{scheme}, 1 a request +(\d+)", printed, re.MULTILINE)
         if not found:
@@ -152,7 +160,7 @@ def service_figures(printed: str) -> Iterator[Row]:
 
 
 def output_of(*command: str) -> str:
-    """What a program printed. Raises NotMeasured."""
+    """Run a command and return its output. Raises NotMeasured if it is missing or fails."""
     try:
         done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
     except FileNotFoundError as error:
@@ -164,7 +172,7 @@ def output_of(*command: str) -> str:
 
 
 def _machine() -> str:
-    """Some libraries are much slower on processors without instructions for SHA-256."""
+    """Describe the CPU and its load. Some libraries are much slower without SHA-256 instructions."""
     about = Path("/proc/cpuinfo").read_text()
     model = re.search(r"^model name\s*: (.+)", about, re.MULTILINE)
     sha = "with" if re.search(r"\bsha_ni\b", about) else "without"

@@ -1,11 +1,11 @@
-"""Compute that KeyGen costs each participant: whole ceremonies in this process, both curves, no network, no
-storage.
+"""Benchmark of the CPU time that a KeyGen costs each participant.
 
     python -m benchmarks.keygen_compute [--runs N] [--groups 2-of-3,14-of-20] [--ecdsa]
 
-A run's figure is its processor time divided by n: hello, deal, checks, statement, both signatures and the
-certificate. `later` comes on top: the median time in which a participant finishes its pairs for ECDSA, for
-which the ceremony does not wait.
+Whole ceremonies run in this process, on both curves, without network or storage. The result of a run is its
+CPU time divided by n. It covers hello, deal, checks, statement, both signatures and the certificate. The
+column "later" is additional: the median time that a participant needs to finish its pairwise ECDSA setup,
+which the ceremony does not wait for.
 """
 
 import argparse

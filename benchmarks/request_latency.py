@@ -1,12 +1,13 @@
-"""Latency of a KeyGen from its last approval to Success: real processes, Postgres and Redis, one machine.
+"""Benchmark of a KeyGen's latency from its last approval to Success, with real processes on one machine.
 
     .venv/bin/python -m benchmarks.request_latency [--runs 20] [--threshold 2] [--participants 3]
 
-Prints the median, minimum and 95th percentile of the whole and of its parts:
-queue: last approval to the opening of the ceremony;
-compute: the busiest node's time in the protocol;
-network: the rest of the time from the opening to the last message, four rounds and their storage;
-finish: from there to Success, with the certificate made, verified and published.
+It uses Postgres and Redis, and prints the median, minimum and 95th percentile of the total and of its parts:
+
+* queue: from the last approval to the start of the ceremony.
+* compute: the time that the busiest node spends in the protocol.
+* network: the remaining time until the last message, for four rounds and their storage.
+* finish: from the last message to Success, while the certificate is built, verified and published.
 """
 
 import argparse
@@ -33,7 +34,7 @@ GOES_ON = ("AwaitingApproval", "Approved", "Running")
 
 
 def main() -> None:
-    """Start what is missing, run, print."""
+    """Start the services, run the ceremonies and print the results."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -57,10 +58,11 @@ def main() -> None:
 def _sample(
     stack: Stack, connection: "psycopg.Connection[Any]", run: int, options: argparse.Namespace
 ) -> tuple[float, ...]:
+    """Run one KeyGen, and return its total, queue, compute, network and finish times in seconds."""
     names = ["alice", "bob", "carol", "dave", "erin"][: options.participants]
     vault_id = stack.vault(f"run {run}")
     request_id = stack.key_gen(vault_id, stack.group(vault_id, names, options.threshold))
-    # Not through the API: asking often would keep the site from its work.
+    # Poll the database, because frequent API requests would slow down the coordinator.
     while (state := _row(connection, STATE, request_id)[0]) in GOES_ON:
         time.sleep(0.02)
     if state != "Succeeded":

@@ -1,10 +1,10 @@
-"""Compute that a reshare costs each participant: whole ceremonies in this process, both curves, no network,
-no storage.
+"""Benchmark of the CPU time that a reshare costs each participant.
 
     python -m benchmarks.reshare_compute [--runs N] [--groups 2-of-3,2-of-3/3-of-5]
 
-`2-of-3` is a refresh; `2-of-3/3-of-5` goes from one group to the other, whose first members deal. A run's
-figure is its processor time divided by the participants.
+Whole ceremonies run in this process, on both curves, without network or storage. `2-of-3` is a refresh.
+`2-of-3/3-of-5` reshares from the first group to the second, and the first members are the dealers. The result
+of a run is its CPU time divided by the number of participants.
 """
 
 import argparse
@@ -15,6 +15,7 @@ GROUPS = "2-of-3,3-of-5,5-of-9,14-of-20,2-of-3/3-of-5,3-of-5/2-of-3"
 
 
 def sizes(group: str) -> tuple[int, int]:
+    """Parse a group such as "2-of-3" into its threshold and size."""
     threshold, size = (int(part) for part in group.split("-of-"))
     return threshold, size
 

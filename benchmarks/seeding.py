@@ -1,8 +1,10 @@
-"""Many copies of a request, to measure how the site does with many. Postgres only, never for a site in use.
+"""Helpers that fill a Postgres database with copies of a request, to measure the coordinator at scale.
 
-The copies look like history: times spread over a year, and descriptions have common words and one of their
-own. They share the documents of the request that they are copies of: good to list, filter, search and read,
-and for nothing else. Whoever else uses the database waits, or fails, while it is filled.
+Never use them on a live coordinator: other users of the database wait or fail while it is filled.
+
+The copies look like real history. Their times are spread over a year, and each description has common words
+and a unique one. They share the documents of the original request, so they are good only for listing,
+filtering, searching and reading.
 """
 
 from collections.abc import Iterator, Sequence
@@ -30,14 +32,14 @@ from webhooks.models import OutboxEvent
 GROUPS_PER_VAULT = 20
 _YEAR_S = 365 * 86400
 _WORDS = "ARRAY['payroll','supplier','rent','refund','treasury','exchange','custody','audit','grant','fee']"
-# Of a hundred that are not the newest of their group.
+# The newest request of each group is open. The others get final states in these percentages.
 _STATE = """CASE WHEN n <= {groups} THEN 'AwaitingApproval' ELSE CASE
     WHEN mod(n, 100) < 80 THEN 'Succeeded' WHEN mod(n, 100) < 88 THEN 'Failed'
     WHEN mod(n, 100) < 93 THEN 'Rejected' WHEN mod(n, 100) < 97 THEN 'Expired'
     WHEN mod(n, 100) < 99 THEN 'Cancelled' ELSE 'Unsatisfiable' END END"""
 _TYPE = "CASE WHEN mod(n, 10) < 7 THEN 'Refresh' WHEN mod(n, 10) < 9 THEN 'KeyGen' ELSE 'Recovery' END"
 _DESCRIPTION = f"'Invoice INV-' || lpad(n::text, 8, '0') || ' ' || ({_WORDS})[mod(n, 10) + 1]"
-# What the rows of copy n have in common, worked out once. The oldest comes first, as on a site.
+# The values that all rows of copy n share, computed once. The oldest copy comes first, as in production.
 _COPIES = f"""
 CREATE TEMPORARY TABLE copies AS
 SELECT n, age, to_char(%(created)s - age, 'YYYYMMDDHH24MISS') || lpad(n::text, 18, '0') AS request,
@@ -46,8 +48,8 @@ SELECT n, age, to_char(%(created)s - age, 'YYYYMMDDHH24MISS') || lpad(n::text, 1
 FROM generate_series(%(requests)s::integer, 1, -1) AS n,
     make_interval(secs => n::float8 * {_YEAR_S} / %(requests)s) AS age
 """  # noqa: S608
-# How to drop each, and how to make it again; foreign keys first, as they stand on the others. Those are not
-# checked for the copies, which fit, and hold for all that comes later.
+# The statements that drop and recreate each key. Foreign keys come first, because they depend on the others.
+# They are recreated as NOT VALID, which skips the check of the copies but applies to all later rows.
 _KEYS = """
 SELECT format('ALTER TABLE %%s DROP CONSTRAINT %%I', conrelid::regclass, conname),
     format('ALTER TABLE %%s ADD CONSTRAINT %%I %%s', conrelid::regclass, conname, pg_get_constraintdef(oid))
@@ -64,7 +66,7 @@ WHERE indrelid = ANY(%(tables)s::regclass[]) AND indexrelid NOT IN (SELECT conin
 
 @dataclass(frozen=True)
 class Seeded:
-    """What was made."""
+    """The numbers of rows that `seed` created."""
 
     vaults: int
     groups: int
@@ -74,10 +76,11 @@ class Seeded:
 
 
 def seed(*, like: TssRequest, requests: int, per_group: int, events: int) -> Seeded:
-    """Add copies of a request, with its voters and decisions, in new vaults of the same organisation.
+    """Add copies of the request `like`, with its voters and decisions, in new vaults of its organisation.
 
-    Each group has at most one open request, and states come in everyday shares. events: rows of the outbox;
-    each request has two lines in its timeline beside. Raises ValueError for a database that is not Postgres.
+    Each group has at most one open request, and the states have realistic proportions. `events` is the number
+    of outbox rows. Each request also gets two timeline events. Raises ValueError if the database is not
+    Postgres.
     """
     groups = -(-requests // per_group)
     vaults = -(-groups // GROUPS_PER_VAULT)
@@ -94,7 +97,8 @@ def seed(*, like: TssRequest, requests: int, per_group: int, events: int) -> See
             id=f"md5('vault ' || n - 1 || ' of {like.pk}')::uuid",
             name="'Seed ' || lpad(n::text, 8, '0')",
         )
-        # Without a share set, as whose copy they are may have; a vault has one Main group that is valid.
+        # The copied groups are New, because they lack the original's share set, and a vault can have only one
+        # valid Main group.
         new = f"'{GroupStatus.NEW}'"
         _copy([like.target_group], _numbers(groups), id=group_id, vault_id=vault_of_group, status=new)
         _copy_request(
@@ -114,11 +118,11 @@ def seed(*, like: TssRequest, requests: int, per_group: int, events: int) -> See
 
 
 def seed_signs(*, like: TssRequest, requests: int) -> None:
-    """Add copies of a Sign that has succeeded at once, as the past of its own group and nodes.
+    """Add copies of the Sign `like`, which succeeded at its first attempt, as history of the same group.
 
-    Each has its voters, approvals, timeline, ceremony and signatures, and its messages as long as the site
-    keeps them. None has rows in the outbox or the audit log, nor its rosters: Postgres would keep those 6 kB
-    in another table, and to copy them takes longest. Raises as `seed`.
+    Each copy has voters, approvals, a timeline, a ceremony and signatures. Copies within the retention period
+    also have messages. There are no outbox rows, audit events or rosters: Postgres would store the 6 kB of
+    rosters in a TOAST table, and copying them is the slowest part. Raises ValueError like `seed`.
     """
     ceremony = like.ceremonies.get()
     kept = requests * settings.QUORATE["MAILBOX_RETENTION_S"] // _YEAR_S
@@ -143,7 +147,10 @@ def _numbers(count: int) -> str:
 
 
 def _copy(rows: Sequence[Model], copies: str = "copies", **changes: str) -> None:
-    """Insert copies of rows of one model, older by their `age`; changes: column -> SQL over `copies`."""
+    """Insert one copy of each of `rows` for every row of `copies`, with times moved back by its `age`.
+
+    All `rows` are of one model. `changes` maps column names to SQL expressions over `copies`.
+    """
     if not rows:
         return
     table, key = rows[0]._meta.db_table, rows[0]._meta.pk.column
@@ -152,8 +159,8 @@ def _copy(rows: Sequence[Model], copies: str = "copies", **changes: str) -> None
         for each in rows[0]._meta.concrete_fields
         if not each.primary_key
     } | changes
-    # Names are the models' own and `changes` are the constants above: nothing here is a caller's text.
-    # OFFSET: so that the rows of one copy lie side by side, as on a site.
+    # The SQL contains only the models' names and this module's expressions, and no outside input. OFFSET 0
+    # keeps the rows of one copy adjacent, as they are in production.
     _run(
         f"WITH originals AS MATERIALIZED (SELECT * FROM {table} WHERE {key} = ANY(%s)) "  # noqa: S608
         f"INSERT INTO {table} ({', '.join(values)}) SELECT {', '.join(values.values())} "
@@ -166,7 +173,10 @@ def _copy(rows: Sequence[Model], copies: str = "copies", **changes: str) -> None
 def _filling(
     like: TssRequest, requests: int, large: Sequence[type[Model]], small: Sequence[type[Model]] = ()
 ) -> Iterator[None]:
-    """Make indexes and keys of the large tables once at the end instead of row by row."""
+    """Create the table `copies`, and drop the indexes and keys of the `large` tables during the block.
+
+    Rebuilding them once at the end is faster than updating them for each row.
+    """
     if connection.vendor != "postgresql":
         raise ValueError("only Postgres can be seeded")
     tables = {"tables": [model._meta.db_table for model in large]}
@@ -181,7 +191,7 @@ def _filling(
         for _, make in reversed(undoing):
             _run(make)
         _run("DROP TABLE copies")
-    # Visibility and statistics as they are on a site that has run for a while.
+    # Bring the visibility map and statistics to the state of a long-running database.
     _run(f"VACUUM ANALYZE {', '.join(model._meta.db_table for model in (*large, *small))}")
     _run("RESET statement_timeout")
 

@@ -1,9 +1,9 @@
-"""This project's protocol as an engine of benchmarks/engines.py.
+"""Quorate's signing protocol as an engine for benchmarks/engines.py.
 
     python -m benchmarks.sign_alone ecdsa|bip340|ed25519 SECONDS
 
-Signs one message after another with two signers of a 2 of 3 key, in this process. Each ends with the
-signature, which it has verified. Prints one line of JSON; the making of the key is not timed.
+It signs messages one after another with two signers of a 2-of-3 key, in this process. Each signer ends with a
+verified signature. The output is one line of JSON. Key generation is not timed.
 """
 
 import json
@@ -21,7 +21,7 @@ PROTOCOLS = {"ecdsa": SIGN_ECDSA, "bip340": SIGN_BIP340, "ed25519": SIGN_ED25519
 
 def main(scheme: str, limit: float) -> None:
     key = key_gen(2, 3, PairSetup.BASE_OT if scheme == "ecdsa" else PairSetup.NONE)
-    # The first one loads numpy.
+    # Warm up, because the first signature imports numpy.
     sign(key, PROTOCOLS[scheme], (Item(bytes([1] * 32)),))
     signatures, began, spent = 0, time.monotonic(), time.process_time()
     while time.monotonic() - began < limit:

@@ -1,10 +1,10 @@
-"""Compute that signing costs each signer: whole sessions in this process, no network, no storage.
+"""Benchmark of the CPU time that signing costs each signer, without network or storage.
 
     python -m benchmarks.sign_compute [--runs N] [--groups 2-of-3,14-of-20] [--items N] [--path m/0/7]
 
-The first t holders sign. A column is one call of a signer's machine: its start, then its answer to the bodies
-of each round; the last call verifies the signatures. Milliseconds of processor time, medians over all runs
-and signers; the last column has the bytes that a signer sends, without envelopes.
+The first t holders sign, in this process. Each column is one step of a signer's state machine: the start,
+then the processing of each round. The last step verifies the signatures. Times are milliseconds of CPU time,
+as medians over all runs and signers. The last column is the bytes that a signer sends, without envelopes.
 """
 
 import argparse
@@ -23,9 +23,9 @@ PROTOCOLS = (SIGN_ECDSA, SIGN_BIP340, SIGN_ED25519)
 
 
 def sign(base: Run, protocol: str, items: tuple[Item, ...]) -> tuple[list[list[float]], int]:
-    """Seconds of each call of each signer, and the bytes that one sends.
+    """Run one signing session, and return the seconds of each signer's steps and the bytes sent per signer.
 
-    Raises RuntimeError unless all end with the same signatures.
+    Raises RuntimeError unless all signers end with the same signatures.
     """
     statement = base.certificate.statement
     context = SigningContext(
@@ -84,7 +84,7 @@ def main() -> None:
             _, traffic = sign(base, protocol, items)
             spent = [each for _ in range(options.runs) for each in sign(base, protocol, items)[0]]
             medians = [1000 * statistics.median(column) for column in zip(*spent, strict=True)]
-            print(f"{group:>14}", *(f"{figure:8.2f}" for figure in (*medians, sum(medians))), f"{traffic:8}")
+            print(f"{group:>14}", *(f"{value:8.2f}" for value in (*medians, sum(medians))), f"{traffic:8}")
 
 
 if __name__ == "__main__":

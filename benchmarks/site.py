@@ -1,4 +1,4 @@
-"""A site for one benchmark: real processes, and a Postgres that waits for its disk as in production."""
+"""A coordinator for benchmarks, with real processes and a Postgres that syncs to disk as in production."""
 
 import os
 import tempfile
@@ -13,7 +13,7 @@ from tests.services import provide_postgres, provide_redis
 
 @contextmanager
 def measured(**settings: Any) -> Iterator[Stack]:
-    """It runs as long as the block, with two web processes. settings: of its environment."""
+    """Run a coordinator with two web processes during the block. `settings` go into its environment."""
     with (
         provide_postgres(durable=True) as postgres,
         provide_redis() as redis,

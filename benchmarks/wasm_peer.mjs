@@ -1,5 +1,5 @@
 // Times KeyGen and signing of the peer's package: node wasm_peer.mjs PACKAGE THRESHOLD SIZE RUNS
-// Prints JSON: milliseconds of processor time per participant, one figure for each run.
+// Prints JSON: milliseconds of processor time per participant, one value for each run.
 
 import { createRequire } from "node:module";
 
@@ -12,7 +12,7 @@ const milliseconds = () => {
   return (user + system) / 1000;
 };
 
-// What the others sent for this party; a session consumes the messages that it gets.
+// Return the messages that the others sent to this party. A session consumes the messages that it receives.
 const inbox = (messages, party) =>
   messages
     .filter((each) => each.from_id !== party && (each.to_id === undefined || each.to_id === party))
@@ -48,7 +48,7 @@ for (let run = 0; run <= runs; run += 1) {
   const signatures = sign(shares.slice(0, threshold));
   const signed = milliseconds();
   if (signatures.length !== threshold) throw new Error("no signature");
-  if (run === 0) continue; // compiles
+  if (run === 0) continue; // The first run includes compilation.
   spent.keygen.push((made - began) / size);
   spent.sign.push((signed - made) / threshold);
 }

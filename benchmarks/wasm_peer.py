@@ -1,10 +1,11 @@
-"""KeyGen and ECDSA signing beside a WASM build of a Rust DKLs library, in one run.
+"""Benchmark that compares KeyGen and ECDSA signing with a WASM build of a Rust DKLs library.
 
     python -m benchmarks.wasm_peer [--runs N] [--groups 2-of-3,3-of-5]
 
-Needs Node.js and npm. The peer's package is fetched into a temporary folder for the measurement and removed
-afterwards; it is no dependency, and its licence forbids commercial use. Milliseconds of processor time per
-participant, medians; ours with both curves, the peer's with secp256k1 only. Neither has network or storage.
+It needs Node.js and npm. The library is fetched into a temporary folder and removed afterwards. It is not a
+dependency, and its licence forbids commercial use. Results are median milliseconds of CPU time per
+participant. Quorate runs with both curves and the library with secp256k1 only. Neither uses network or
+storage.
 """
 
 import argparse
@@ -26,7 +27,7 @@ SCRIPT = Path(__file__).with_suffix(".mjs")
 
 
 def install(folder: Path) -> Path:
-    """The path of the installed package. Raises CalledProcessError."""
+    """Install the library into `folder` and return its path. Raises CalledProcessError."""
     command = [
         "npm",
         "install",
@@ -44,7 +45,7 @@ def install(folder: Path) -> Path:
 def measure_peer(package: Path, threshold: int, size: int, runs: int) -> dict[str, float]:
     command = ["node", str(SCRIPT), str(package), str(threshold), str(size), str(runs)]
     printed = subprocess.run(command, check=True, capture_output=True, text=True).stdout
-    return {job: statistics.median(figures) for job, figures in json.loads(printed).items()}
+    return {job: statistics.median(timings) for job, timings in json.loads(printed).items()}
 
 
 def measure_own(threshold: int, size: int, runs: int) -> dict[str, float]:
@@ -71,8 +72,8 @@ def main() -> None:
             threshold, size = map(int, group.split("-of-"))
             own = measure_own(threshold, size, options.runs)
             peer = measure_peer(package, threshold, size, options.runs)
-            for job, figure in own.items():
-                print(f"{group:>7} {job:>6} {figure:8.1f} {peer[job]:8.1f} {figure / peer[job]:6.2f}")
+            for job, own_ms in own.items():
+                print(f"{group:>7} {job:>6} {own_ms:8.1f} {peer[job]:8.1f} {own_ms / peer[job]:6.2f}")
 
 
 if __name__ == "__main__":

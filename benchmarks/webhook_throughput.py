@@ -1,11 +1,11 @@
-"""Webhook deliveries of one worker process: a minute to twenty loopback endpoints, the median of three.
+"""Benchmark of the webhook deliveries per second of one worker process.
 
     .venv/bin/python -m benchmarks.webhook_throughput [--runs 3] [--seconds 60] [--endpoints 20]
 
-Durable Postgres, Redis, one Celery worker as docs/operations.md starts it, one receiver process that reads
-and answers. More events than a run can deliver are stored before the worker starts, and their endpoints rung
-for once; from then on the worker keeps going by itself. What counts is what the receiver has got between the
-first arrival and the end of the time, each delivery signed three ways and logged.
+It uses a durable Postgres, Redis, one Celery worker started as in docs/operations.md, and one receiver
+process on loopback. More events than a run can deliver are stored before the worker starts, and the worker is
+notified once per endpoint. The result is the median rate at the receiver, counted from the first delivery.
+Each delivery is signed in three ways and logged.
 """
 
 import argparse
@@ -22,12 +22,12 @@ from quickstart.processes import Processes, python
 from tests.services import provide_postgres, provide_redis
 
 TYPE = "mpc_vaults.created"
-# Beyond what the machine delivers, deliveries a second.
+# The deliveries stored per second of a run. This must exceed what the machine can deliver.
 SUPPLY = 1500
 
 
 def main() -> None:
-    """Start what is missing, run, print."""
+    """Run the benchmark and print the results."""
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -85,7 +85,7 @@ def _run(seconds: int, endpoints: int) -> float:
 
 
 def _store(environment: dict[str, str], port: int, endpoints: int, deliveries: int) -> None:
-    """An organisation, its endpoints and the events; rung for when all is there."""
+    """Create an organisation with its endpoints and events, then notify the worker."""
     os.environ.update(environment)
     import django
 
@@ -121,14 +121,14 @@ def _store(environment: dict[str, str], port: int, endpoints: int, deliveries: i
     with transaction.atomic():
         for _ in range(deliveries // endpoints):
             outbox.emit(organisation_id=str(organisation.pk), type=TYPE, data=data)
-        # One ring for each endpoint is enough, of the thousands.
+        # Drop the thousands of queued notifications, because one per endpoint is enough.
         transaction.get_connection().run_on_commit.clear()
         for row in rows:
             outbox.ring(row)
 
 
 def _receive(port: Any, arrived: Any, done: Event) -> None:
-    """An HTTP server as cheap as can be: it counts, and answers 200 over connections that stay open."""
+    """Run a minimal HTTP server that counts requests and responds with 200 on keep-alive connections."""
     import asyncio
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

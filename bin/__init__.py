@@ -1,1 +1,1 @@
-"""The checkout's commands and what they share: standard library only, as nothing is installed yet."""
+"""Shared code of the checkout's commands. It uses only the standard library, as nothing is installed yet."""

@@ -1,8 +1,8 @@
-"""Makes the checkout's virtual environments: `python -m bin._bootstrap LOCK...` (the names in ENVIRONMENTS).
+"""The installer of the checkout's virtual environments: `python -m bin._bootstrap LOCK...`.
 
-Every package has its hash in requirements/*.txt, and is a wheel but for one. A second run finds the stamp
-that the first one left and does nothing; two runs at once take turns. pip reads its configuration (pip.conf,
-PIP_*) as always.
+Each LOCK is a key of ENVIRONMENTS. Every package is pinned by hash in requirements/*.txt, and all but one are
+wheels. A second run finds the stamp file of the first and does nothing, and concurrent runs wait for each
+other. pip reads its usual configuration (pip.conf, PIP_*).
 """
 
 import fcntl
@@ -24,7 +24,7 @@ from bin import _coincurve, _debian, _node
 ROOT = Path(__file__).resolve().parent.parent
 CACHE = ROOT / ".cache"
 REQUIREMENTS = ROOT / "requirements"
-# LOCK: where the npm packages of its environment are listed.
+# For each lock that needs npm packages, the folder that lists them.
 JAVASCRIPT = {
     "node": ROOT / "tests" / "sdk" / "javascript",
     "chains": ROOT / "tests" / "live" / "chains",
@@ -32,7 +32,7 @@ JAVASCRIPT = {
 }
 OLDEST, NEWEST = (3, 11), (3, 14)
 
-# LOCK: its environment. What users get is in .venv, and nothing else: the tests start the product there.
+# The environment folder of each lock. .venv has only what users get, and the tests start the product from it.
 ENVIRONMENTS = {
     "run": ".venv",
     "dev": ".venv-dev",
@@ -45,18 +45,19 @@ ENVIRONMENTS = {
 }
 
 
-# Made side by side, for pip waits half of the time; those of a row in turn: the last row needs `node`.
+# The groups are installed in parallel, because pip spends half of its time waiting. Locks within a group are
+# installed in order, because the last group depends on `node`.
 _ROWS = (("run",), ("dev",), ("cobo-waas2", "cobo-waas2-140", "package"), ("node", "chains", "differential"))
-# Only one may install what the machine lacks.
+# Only one thread at a time may install what the machine lacks.
 _machine = Lock()
 
 
 class BootstrapError(RuntimeError):
-    """The environment cannot be made; the message says what to do."""
+    """A failure to create an environment. The message says what to do."""
 
 
 def main(names: list[str]) -> int:
-    """Make the environments of `names` ready; 0, or 1 with the reason on standard error."""
+    """Create or update the environments for the locks `names`. Return 0, or 1 after printing the error."""
     try:
         if unknown := set(names) - set(ENVIRONMENTS):
             raise BootstrapError(f"no such lock: {', '.join(sorted(unknown))}")
@@ -65,7 +66,7 @@ def main(names: list[str]) -> int:
         if all(_ready(name) for name in names):
             return 0
         with exclusive("bootstrap.lock"), ThreadPoolExecutor() as pool:
-            list(pool.map(_make_missing, ([each for each in row if each in names] for row in _ROWS)))
+            list(pool.map(_make_missing, ([lock for lock in group if lock in names] for group in _ROWS)))
     except (BootstrapError, _debian.DebianError, _coincurve.CoincurveError, _node.NodeError) as error:
         print(f"Setting up failed: {error}", file=sys.stderr)
         return 1
@@ -73,7 +74,7 @@ def main(names: list[str]) -> int:
 
 
 def _digest(lock: str) -> str:
-    """What an installed lock is known by: its own text, and those of the installer and the special cases."""
+    """Return a hash of the lock file and of the other lock files that affect its environment."""
     text = hashlib.sha256()
     for name in (lock, "pip", "coincurve-py314", "embit"):
         text.update((REQUIREMENTS / f"{name}.txt").read_bytes())
@@ -85,17 +86,18 @@ def _digest(lock: str) -> str:
 
 
 def _ready(name: str) -> bool:
-    """Whether this lock and nothing else is installed, for this checkout."""
+    """Return whether the environment was built from the current lock file, and for this checkout."""
     venv = ROOT / ENVIRONMENTS[name]
     try:
         return bool(json.loads((venv / "quorate.json").read_text()) == _stamp(name, venv))
     except (OSError, ValueError, subprocess.CalledProcessError):
-        # There is none, or half of one, or its Python is gone.
+        # The environment is missing or incomplete, or its Python has been removed.
         return False
 
 
 def _stamp(name: str, venv: Path) -> dict[str, str]:
-    # A checkout that was copied has an environment that would run the code of the first one.
+    """Return the values that identify an up-to-date environment: the Python version and the lock's hash."""
+    # The environment of a copied checkout would still run the code of the original checkout.
     find = "import sys; print(sys.version if sys.argv[1] in sys.path else 'of another checkout')"
     version = _output([str(venv / "bin" / "python"), "-I", "-c", find, str(ROOT)])
     return {"python": version, name: _digest(name)}
@@ -110,7 +112,7 @@ def _make_missing(names: list[str]) -> None:
 def _make(name: str) -> None:
     folder = ENVIRONMENTS[name]
     venv = ROOT / folder
-    # What another version of a lock installed would stay behind and hide a missing requirement: begin anew.
+    # Start from scratch, because packages left by an older lock could hide a missing requirement.
     shutil.rmtree(venv, ignore_errors=True)
     _debian.say(f"Making {folder} with Python {sys.version.split()[0]} ...")
     _make_venv(venv)
@@ -120,7 +122,7 @@ def _make(name: str) -> None:
     if name in ("run", "dev") and sys.version_info[:2] == (3, 14):
         _coincurve.install(python, REQUIREMENTS / "coincurve-py314.txt")
     if name == "dev":
-        # Without isolation no unlocked build tool can come in.
+        # Build isolation is off, because it would download build tools that are not locked.
         source = ["--no-binary=embit", "--no-build-isolation"]
         embit = REQUIREMENTS / "embit.txt"
         _pip([str(python), "-m", "pip"], "install", *source, "--requirement", str(embit))
@@ -131,9 +133,9 @@ def _make(name: str) -> None:
     elif name in JAVASCRIPT:
         if not _ready("node"):
             _make("node")
-        # Peers are what callers of contracts bring along; the tests only take the contracts.
+        # The tests use only the contracts in these packages, and not their peer dependencies.
         _node.packages(ROOT / ENVIRONMENTS["node"], JAVASCRIPT[name], venv, "--omit=peer")
-    # The checkout itself, importable from any working directory.
+    # Make the checkout importable from any working directory.
     (_site_packages(venv) / "quorate.pth").write_text(f"{ROOT}\n")
     partial = venv / "quorate.json.new"
     partial.write_text(json.dumps(_stamp(name, venv), indent=1))
@@ -146,13 +148,13 @@ def _site_packages(venv: Path) -> Path:
 
 
 def _make_venv(venv: Path) -> None:
-    """A virtual environment that holds the locked pip, whatever parts of Python the machine lacks."""
+    """Create a virtual environment with the locked pip, even if this Python lacks ensurepip."""
     if importlib.util.find_spec("venv") is None:
         raise BootstrapError(f"{sys.executable} has no venv module: install Python's full standard library")
     command = [sys.executable, "-m", "venv", "--clear", "--without-pip", str(venv)]
-    done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise BootstrapError(f"{' '.join(command)}: {done.stdout}{done.stderr}")
+    result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise BootstrapError(f"{' '.join(command)}: {result.stdout}{result.stderr}")
     with _machine:
         packages = _locked_pip(venv)
     shutil.copytree(packages, _site_packages(venv), dirs_exist_ok=True)
@@ -162,7 +164,7 @@ def _make_venv(venv: Path) -> None:
 
 
 def _locked_pip(venv: Path) -> Path:
-    """The packages of pip.txt, installed once for all environments by the pip that Python brings."""
+    """Return the folder with the packages of pip.txt, which Python's own pip installs once for all."""
     lock = REQUIREMENTS / "pip.txt"
     folder = CACHE / "pip" / hashlib.sha256(lock.read_bytes()).hexdigest()[:16]
     if not folder.exists():
@@ -176,14 +178,14 @@ def _locked_pip(venv: Path) -> Path:
 
 
 def _pip_wheel() -> Path:
-    """A wheel of pip: Python's own, or the one that Debian keeps apart (apt checks signature and hash)."""
+    """Return a pip wheel: the one bundled with Python, or Debian's, which apt verifies."""
     shared = Path("usr/share/python-wheels")
     unpacked = CACHE / "debian-pip"
     folders = [Path("/") / shared, unpacked / shared]
-    if own := importlib.util.find_spec("ensurepip"):
-        folders.insert(0, Path(str(own.origin)).parent / "_bundled")
-    if kept := sysconfig.get_config_var("WHEEL_PKG_DIR"):
-        folders.insert(0, Path(kept))
+    if ensurepip := importlib.util.find_spec("ensurepip"):
+        folders.insert(0, Path(str(ensurepip.origin)).parent / "_bundled")
+    if wheel_folder := sysconfig.get_config_var("WHEEL_PKG_DIR"):
+        folders.insert(0, Path(wheel_folder))
 
     def found() -> list[Path]:
         return [wheel for folder in folders for wheel in folder.glob("pip-*.whl")]
@@ -199,20 +201,20 @@ def _pip_wheel() -> Path:
 
 
 def _pip(pip: list[str], command: str, *arguments: str) -> None:
-    """Run pip with nothing but wheels, each with a locked hash."""
+    """Run a pip command that accepts only wheels with a locked hash."""
     fixed = [
         "--quiet",
         "--no-input",
         "--disable-pip-version-check",
         "--require-hashes",
-        # A lock names all of them, which bin/lock has worked out.
+        # A lock file already lists all dependencies, as resolved by bin/lock.
         "--no-deps",
         "--only-binary=:all:",
-        # Two thirds of their modules are never imported; whoever imports one first keeps it compiled.
+        # Two thirds of the modules are never imported. The others are compiled on their first import.
         "--no-compile",
     ]
-    done = subprocess.run([*pip, command, *fixed, *arguments], stdin=subprocess.DEVNULL, check=False)
-    if done.returncode != 0:
+    result = subprocess.run([*pip, command, *fixed, *arguments], stdin=subprocess.DEVNULL, check=False)
+    if result.returncode != 0:
         raise BootstrapError("pip failed; its own message is above")
 
 
@@ -222,9 +224,9 @@ def _output(command: list[str]) -> str:
 
 @contextmanager
 def exclusive(name: str) -> Iterator[None]:
-    """One process at a time, by a lock file in the cache folder."""
+    """Hold the lock file `name` in the cache folder, so that one process at a time runs the block."""
     CACHE.mkdir(exist_ok=True)
-    # The kernel frees the lock when its holder ends, however it ends.
+    # The kernel releases the lock when its holder exits, for whatever reason.
     with (CACHE / name).open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

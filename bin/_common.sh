@@ -1,9 +1,9 @@
-# Sourced by the commands in bin/: `bootstrap` makes the virtual environments ready.
+# Shell functions that the commands in bin/ source. `bootstrap` prepares the virtual environments.
 
-# Quorate is many processes, some of them short: none of them shall compile the code again.
+# Quorate starts many processes, some of them short, so cached bytecode matters.
 unset PYTHONDONTWRITEBYTECODE
 
-# 3.14 comes last: one package has no wheel of its own for it (see bin/_bootstrap.py).
+# Python 3.14 is tried after the older versions, because coincurve has no wheel for it (see bin/_coincurve.py).
 find_python() {
     found=""
     for name in python3.13 python3.12 python3.11 python3.14 python3 python; do
@@ -18,7 +18,7 @@ find_python() {
     return 1
 }
 
-# bootstrap ROOT LOCK...: LOCK is one of ENVIRONMENTS in bin/_bootstrap.py; ROOT is the checkout.
+# Usage: bootstrap ROOT LOCK... ROOT is the checkout, and each LOCK is a key of ENVIRONMENTS in bin/_bootstrap.py.
 bootstrap() {
     find_python || return 1
     (cd "$1" && shift && PYTHONDONTWRITEBYTECODE=1 "$PYTHON" -m bin._bootstrap "$@")

@@ -1,6 +1,6 @@
-"""Debian packages: installed by root, or downloaded and unpacked into a private folder by anybody else.
+"""Helpers that install Debian packages as root, or unpack them into a private folder as any other user.
 
-apt verifies the archive's signature and every package's hash in both cases.
+In both cases apt verifies the archive's signature and the hash of every package.
 """
 
 import os
@@ -16,25 +16,25 @@ POLICY_RC_D = Path("/usr/sbin/policy-rc.d")
 
 
 class DebianError(RuntimeError):
-    """apt or dpkg could not provide a package; the message ends with its own last lines."""
+    """A failure of apt or dpkg. The message ends with the last lines of the program's output."""
 
 
 def available() -> bool:
-    """Is this a Debian-like machine?"""
+    """Return whether this machine has apt-get and dpkg-deb."""
     return shutil.which("apt-get") is not None and shutil.which("dpkg-deb") is not None
 
 
 def install(packages: Sequence[str]) -> None:
-    """Install `packages` system-wide, as root, without starting the services that they bring."""
+    """Install `packages` system-wide, as root, without starting their services."""
     with _no_services():
         _run(["apt-get", "update"])
         _run(["apt-get", "install", "--yes", "--no-install-recommends", *packages])
 
 
 def unpack(packages: Sequence[str], folder: Path, *, dependencies: bool = True) -> None:
-    """Download `packages` and what they need beyond the installed packages, and unpack them into `folder`.
+    """Download `packages` with their missing dependencies, and unpack them into `folder`.
 
-    Needs no rights: apt keeps its lists and downloads in `folder`.apt.
+    This needs no privileges, because apt keeps its lists and downloads in `folder`.apt.
     """
     apt_folder = folder.with_name(folder.name + ".apt")
     downloads = apt_folder / "downloads"
@@ -50,7 +50,8 @@ def unpack(packages: Sequence[str], folder: Path, *, dependencies: bool = True) 
     wanted = list(packages)
     if dependencies:
         plan = _run(["apt-get", *options, "--simulate", "--no-install-recommends", "install", *packages])
-        # Not "Inst name [installed version] (version": an upgrade could mix two C libraries.
+        # The pattern skips upgrades ("Inst name [installed version] (version"), which could mix two C
+        # libraries.
         wanted = [f"{name}={version}" for name, version in re.findall(r"^Inst (\S+) \((\S+)", plan, re.M)]
     _run(["apt-get", *options, "download", *wanted], cwd=downloads)
     for package in sorted(downloads.glob("*.deb")):
@@ -64,19 +65,22 @@ def _user_name() -> str:
 
 def _run(command: list[str], cwd: Path | None = None) -> str:
     env = os.environ | {"DEBIAN_FRONTEND": "noninteractive", "LC_ALL": "C"}
-    done = subprocess.run(
+    result = subprocess.run(
         command, cwd=cwd, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
         text=True, check=False,
     )  # fmt: skip
-    if done.returncode != 0:
-        tail = "\n".join(done.stdout.strip().splitlines()[-12:])
-        raise DebianError(f"{command[0]} failed ({done.returncode}):\n{tail}")
-    return done.stdout
+    if result.returncode != 0:
+        tail = "\n".join(result.stdout.strip().splitlines()[-12:])
+        raise DebianError(f"{command[0]} failed ({result.returncode}):\n{tail}")
+    return result.stdout
 
 
 @contextmanager
 def _no_services() -> Iterator[None]:
-    """Packages ask policy-rc.d before they start a service; 101 means no. An existing file is left alone."""
+    """Stop packages from starting services, with a temporary policy-rc.d that exits with status 101.
+
+    An existing policy-rc.d is left unchanged.
+    """
     if POLICY_RC_D.exists():
         yield
         return
@@ -89,5 +93,5 @@ def _no_services() -> Iterator[None]:
 
 
 def say(text: str) -> None:
-    """One line of progress."""
+    """Print one line of progress to stderr."""
     print(text, file=sys.stderr, flush=True)

@@ -1,17 +1,17 @@
-# The coordinator, the service signer and the demo's nodes: one image, run with different commands (compose.yaml).
-# From the checkout: docker build --file docker/Dockerfile --tag quorate:0.3.0 .
-# docs/containers.md says how to pin the base image by its digest, and how pip gets its settings.
+# One image for the coordinator, the service signer and the demo's nodes. Only the command differs (compose.yaml).
+# Build it from the checkout: docker build --file docker/Dockerfile --tag quorate:0.3.0 .
+# docs/containers.md explains how to pin the base image by its digest, and how to configure pip.
 ARG PYTHON_IMAGE=python:3.13.7-slim-bookworm
 
 FROM ${PYTHON_IMAGE} AS packages
 WORKDIR /opt/quorate
 COPY bin/ bin/
 COPY requirements/ requirements/
-# Every package by its hash. The secrets may be missing, and stay in no layer.
+# Every package is pinned by its hash. The build secrets are optional and are not stored in any layer.
 RUN --mount=type=secret,id=pip.conf,target=/etc/pip.conf --mount=type=secret,id=pip.pem \
     python -m bin._bootstrap run package
 COPY . .
-# The package that everybody installs: pyproject.toml says what is in it.
+# This is the same package that users install. pyproject.toml lists its contents.
 RUN .venv-package/bin/python -m hatchling build -t wheel -d /tmp/wheel \
     && .venv/bin/python -m pip install --quiet --no-index --no-deps /tmp/wheel/*.whl
 
@@ -20,17 +20,18 @@ RUN groupadd --gid 10001 quorate \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin quorate \
     && install --directory --owner 10001 --group 10001 --mode 700 /var/lib/quorate /demo
 COPY --from=packages /opt/quorate/.venv/ /opt/quorate/.venv/
-# Python's version stands in the path of its packages.
+# The path of the packages contains Python's version.
 RUN ln -s /opt/quorate/.venv/lib/python3*/site-packages/quorate/tree /opt/quorate/tree
 WORKDIR /opt/quorate/tree
-# Nothing is written beside the code: the file system is read-only.
+# The file system is read-only, so nothing may be written next to the code.
 ENV PATH=/opt/quorate/.venv/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONUNBUFFERED=1 \
     DJANGO_SETTINGS_MODULE=config.settings.production
 USER 10001:10001
 EXPOSE 8000
-# Of the site; compose.yaml turns it off for the others. 127.0.0.1 stands in ALLOWED_HOSTS there.
+# The coordinator's health check. compose.yaml disables it for the other services, and lists 127.0.0.1 in
+# ALLOWED_HOSTS.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 \
     CMD ["python", "-c", "import urllib.request as r; r.urlopen('http://127.0.0.1:8000/readyz', timeout=4)"]
 CMD ["quorate", "web", "--host", "0.0.0.0", "--port", "8000"]

@@ -1,5 +1,5 @@
-# Quorate on one machine: docs/containers.md. Secrets first: python3 docker/make_secrets.py
-# The HTTPS proxy is yours; the site listens on the host's loopback only.
+# Quorate on one machine (docs/containers.md). Create the secrets first: python3 docker/make_secrets.py
+# You provide the HTTPS proxy. The coordinator listens only on the host's loopback interface.
 name: quorate
 
 x-hardened: &hardened
@@ -15,7 +15,7 @@ x-coordinator: &coordinator
   image: quorate:0.3.0
   environment: &environment
     DJANGO_SETTINGS_MODULE: config.settings.production
-    # The proxy's host name; 127.0.0.1 is for the health check and for nodes in the site's own network.
+    # The proxy's host name. 127.0.0.1 is for the health check and for nodes in the coordinator's network.
     ALLOWED_HOSTS: "127.0.0.1,${QUORATE_HOST:?put QUORATE_HOST=quorate.example.com into docker/.env}"
     SECRET_KEY_FILE: /run/secrets/secret_key
     RESPONSE_SIGNING_KEY_FILE: /run/secrets/response_signing_key
@@ -48,7 +48,7 @@ services:
       - ./postgres-init.sh:/docker-entrypoint-initdb.d/quorate.sh:ro
     networks: [inside]
     healthcheck:
-      # Over TCP: while the first start makes the databases, the server listens on its socket only.
+      # Check over TCP, because the server listens only on its socket while the first start creates the databases.
       test: ["CMD", "pg_isready", "--host", "127.0.0.1", "--username", "postgres"]
       interval: 5s
       timeout: 5s
@@ -57,7 +57,7 @@ services:
 
   redis:
     image: ${REDIS_IMAGE:-redis:7.0.15-bookworm}
-    # A doorbell: what it forgets is rung again (docs/development.md).
+    # Redis only wakes processes up, and lost notifications are sent again (docs/development.md).
     command: ["redis-server", "/run/secrets/redis_conf"]
     user: "999:999"
     read_only: true
@@ -108,7 +108,7 @@ services:
     <<: *coordinator
     command: ["quorate", "beat"]
 
-  # A node like any other: set it up once by hand (docs/containers.md), then start it with this profile.
+  # The service signer is an ordinary node. Set it up once (docs/containers.md), then start it with this profile.
   service-signer:
     <<: *hardened
     image: quorate:0.3.0
@@ -120,13 +120,13 @@ services:
       SERVICE_SIGNER_KEY_FILE: /run/secrets/service_signer_key
     secrets: [service_signer_database_url, service_signer_key]
     volumes: ["service_signer:/var/lib/quorate"]
-    # HTTP goes to the same machine only, so it lives in the site's network and calls 127.0.0.1.
+    # A node uses plain HTTP only on loopback, so it shares the coordinator's network and connects to 127.0.0.1.
     network_mode: service:site
     depends_on:
       site: {condition: service_healthy}
     healthcheck: {disable: true}
 
-  # DEMO: an organisation and three nodes that say yes to everything. Never with keys that matter.
+  # DEMO: an organisation and three nodes that approve everything. Never use them with real keys.
   demo-setup:
     <<: *coordinator
     profiles: [demo]

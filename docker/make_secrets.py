@@ -1,7 +1,7 @@
-"""Makes the secret files that compose.yaml mounts, each once: python3 docker/make_secrets.py [FOLDER]
+"""A script that creates the secret files which compose.yaml mounts: python3 docker/make_secrets.py [FOLDER]
 
-Run it as root: the containers' users have to be able to read the files, and nobody else. Nothing but the
-standard library is needed.
+Run it as root, so that it can make each file readable by its container's user and by nobody else. It needs
+only the standard library.
 """
 
 import os
@@ -10,16 +10,17 @@ import sys
 from pathlib import Path
 
 USER = 10001
-# The images of Postgres and Redis run as this user.
+# The Postgres and Redis images run as this user.
 SERVICES_USER = 999
 _SERVICES = ("postgres_password", "coordinator_password", "service_signer_password", "redis_conf")
 
 
 def main(folder: Path) -> None:
-    """Write what is missing; a file that exists stays as it is."""
+    """Create the missing secret files in `folder`. Existing files are not changed."""
     folder.mkdir(mode=0o711, parents=True, exist_ok=True)
 
     def keep(name: str, text: str) -> str:
+        """Write `text` to the file `name` unless it exists, and return the file's content."""
         path = folder / name
         if not path.exists():
             descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Run once by the Postgres image when it makes its data folder: a role and a database of its own for the coordinator
-# and for the service signer. Neither can enter the other's.
+# The Postgres image runs this once, when it creates its data folder. The coordinator and the service signer each
+# get their own role and database, and neither can connect to the other's database.
 set -eu
 secrets=${SECRETS:-/run/secrets}
 for name in coordinator service_signer; do

@@ -1,1 +1,1 @@
-"""`quorate setup`: from a machine with Postgres and Redis to a site that runs."""
+"""The `quorate setup` command, which installs a coordinator on a machine that has Postgres and Redis."""

@@ -1,6 +1,7 @@
-"""`quorate setup`: makes a production site on this machine, step by step; safe to run again at any time.
+"""The command line and main steps of `quorate setup`, which installs a production coordinator.
 
-All that can be wrong is looked for before anything is changed. Every step finds what an earlier run left.
+All checks run before anything is changed. Every step detects the results of an earlier run, so the command is
+safe to repeat.
 """
 
 import os
@@ -20,11 +21,11 @@ from installation.errors import SetupError
 
 
 def _quorate() -> str:
-    """How people of this machine type the command: with its folder where PATH does not lead to it."""
+    """Return the `quorate` command as users must type it here, with its folder if it is not on PATH."""
     program, *rest = product.command_line("web")[:-1]
-    found = shutil.which(Path(program).name)
-    is_known = found is not None and Path(found).resolve() == Path(program).resolve()
-    return " ".join((Path(program).name if is_known else program, *rest))
+    on_path = shutil.which(Path(program).name)
+    is_on_path = on_path is not None and Path(on_path).resolve() == Path(program).resolve()
+    return " ".join((Path(program).name if is_on_path else program, *rest))
 
 
 _QUORATE = _quorate()
@@ -36,7 +37,7 @@ _HEADER = f"""\
 
 @dataclass(frozen=True)
 class Wishes:
-    """What the command line says; "" where it says nothing."""
+    """The command-line options. An option that was not given is empty or None."""
 
     url: str
     organisation: str
@@ -52,7 +53,11 @@ class Wishes:
 
 @dataclass(frozen=True)
 class Plan:
-    """What will be done. database: None where the site's database is there."""
+    """The validated settings that setup will apply.
+
+    `values` holds the variables for the environment file. `database` is None if the coordinator's database
+    already exists.
+    """
 
     values: dict[str, str]
     url: str
@@ -108,13 +113,16 @@ def setup(
     unit_folder: Path,
     caddy: Path | None,
 ) -> None:
-    """Make a production site on this machine; asks for what no option says. Safe to run again.
+    """Install a production coordinator on this machine.
 
-    Needs Postgres and Redis. As root it makes role and database in the Postgres of this machine. For another
-    one set DATABASE_ADMIN_URL (of somebody who may make them) or DATABASE_URL (of the site's own database) in
-    the environment: every user of the machine can read what stands on a command line.
+    Prompts for required values that are not given as options, and is safe to run again.
+
+    Needs Postgres and Redis. When run as root, it creates a role and a database in the local Postgres. For
+    another server, set DATABASE_ADMIN_URL (an account that may create them) or DATABASE_URL (the
+    coordinator's own database). These are environment variables, because every user of the machine can read a
+    command line.
     """
-    wishes = Wishes(
+    options = Wishes(
         url=url,
         organisation=organisation,
         admin=admin,
@@ -127,42 +135,44 @@ def setup(
         caddy=caddy.absolute() if caddy else None,
     )
     try:
-        is_first = not wishes.environment.exists()
-        plan = _plan(wishes)
+        is_first = not options.environment.exists()
+        plan = _plan(options)
         if is_first and sys.stdin.isatty():
-            wishes = _offer(wishes)
-        _carry_out(plan, wishes)
+            options = _offer(options)
+        _carry_out(plan, options)
     except (SetupError, EnvironmentFileError) as error:
         raise click.ClickException(str(error)) from None
 
 
 def main(argv: list[str]) -> int:
-    """Run the command; its exit status."""
+    """Run the command and return its exit status."""
     try:
         setup.main(argv, prog_name=product.command("setup"))
     except SystemExit as end:
         return int(end.code or 0)
 
 
-def _plan(wishes: Wishes) -> Plan:
-    """Look at everything and change nothing. Raises SetupError."""
-    checks.folders(wishes.environment.parent, wishes.units)
-    if wishes.units == units.FOLDER:
+def _plan(options: Wishes) -> Plan:
+    """Run all checks and return the plan, without changing the machine. Raises SetupError."""
+    checks.folders(options.environment.parent, options.units)
+    if options.units == units.FOLDER:
         checks.program()
-    if wishes.caddy:
-        proxies.check_served(wishes.caddy, wishes.environment.parent / "Caddyfile")
-    known = environment_file.read(wishes.environment) if wishes.environment.exists() else {}
+    if options.caddy:
+        proxies.check_served(options.caddy, options.environment.parent / "Caddyfile")
+    saved_values = environment_file.read(options.environment) if options.environment.exists() else {}
     ask = _Questions()
     url = checks.address(
-        known.get("SITE_URL") or wishes.url or ask("--url", "Address of the site, https://...")
+        saved_values.get("SITE_URL") or options.url or ask("--url", "Address of the site, https://...")
     )
-    if known and wishes.url and checks.address(wishes.url) != url:
-        raise SetupError(f"the site is {url}: to move it, change {wishes.environment} by hand")
-    redis_url = wishes.redis or known.get("REDIS_URL") or os.environ.get("REDIS_URL") or checks.LOCAL_REDIS
-    checks.redis_server(redis_url, on_command_line=bool(wishes.redis))
-    database_url, to_make = _find_database(wishes, known)
-    organisation, admin = wishes.organisation, wishes.admin
-    if to_make or not database.check(database_url):
+    if saved_values and options.url and checks.address(options.url) != url:
+        raise SetupError(f"the site is {url}: to move it, change {options.environment} by hand")
+    redis_url = (
+        options.redis or saved_values.get("REDIS_URL") or os.environ.get("REDIS_URL") or checks.LOCAL_REDIS
+    )
+    checks.redis_server(redis_url, on_command_line=bool(options.redis))
+    database_url, database_plan = _find_database(options, saved_values)
+    organisation, admin = options.organisation, options.admin
+    if database_plan or not database.check(database_url):
         organisation = organisation or ask("--organisation", "Name of the organisation")
         admin = admin or ask("--admin", "User name of its first administrator")
     ask.end()
@@ -176,36 +186,36 @@ def _plan(wishes: Wishes) -> Plan:
         "SECRET_KEY": secrets.token_urlsafe(48),
         "RESPONSE_SIGNING_KEY": secrets.token_hex(32),
     }
-    values |= known | {"DATABASE_URL": database_url, "REDIS_URL": redis_url}
-    port = wishes.port or units.known_port(wishes.units) or 8000
+    values |= saved_values | {"DATABASE_URL": database_url, "REDIS_URL": redis_url}
+    port = options.port or units.known_port(options.units) or 8000
     checks.port(port, host, values["RESPONSE_SIGNING_KEY"])
     checks.settings(values)
-    return Plan(values, url, organisation, admin, port, to_make)
+    return Plan(values, url, organisation, admin, port, database_plan)
 
 
-def _offer(wishes: Wishes) -> Wishes:
-    """Ask for what a site can do without, and its people will want."""
-    if not wishes.holders:
-        words = "Names of the nodes that shall hold shares, with commas; or nothing"
-        wishes = replace(wishes, holders=_names(click.prompt(words, default="", show_default=False)))
-    if wishes.caddy is None and proxies.SERVED.parent.is_dir():
-        ours = wishes.environment.parent / "Caddyfile"
+def _offer(options: Wishes) -> Wishes:
+    """Prompt for the optional settings that most installations need: holder names and Caddy."""
+    if not options.holders:
+        prompt = "Names of the nodes that shall hold shares, with commas; or nothing"
+        options = replace(options, holders=_names(click.prompt(prompt, default="", show_default=False)))
+    if options.caddy is None and proxies.SERVED.parent.is_dir():
+        own_caddyfile = options.environment.parent / "Caddyfile"
         try:
-            proxies.check_served(proxies.SERVED, ours)
+            proxies.check_served(proxies.SERVED, own_caddyfile)
         except SetupError:
-            return wishes
+            return options
         if click.confirm("Have Caddy on this machine serve the site?", default=True):
-            wishes = replace(wishes, caddy=proxies.SERVED)
-    return wishes
+            options = replace(options, caddy=proxies.SERVED)
+    return options
 
 
 def _names(text: str) -> tuple[str, ...]:
     return tuple(name.strip() for name in text.split(",") if name.strip())
 
 
-def _find_database(wishes: Wishes, known: dict[str, str]) -> tuple[str, database.Plan | None]:
-    """The address of the site's database, and what is to be made first."""
-    url = known.get("DATABASE_URL") or os.environ.get("DATABASE_URL", "")
+def _find_database(options: Wishes, saved_values: dict[str, str]) -> tuple[str, database.Plan | None]:
+    """Return the URL of the coordinator's database, and a plan to create it if it does not exist yet."""
+    url = saved_values.get("DATABASE_URL") or os.environ.get("DATABASE_URL", "")
     administrator = os.environ.get("DATABASE_ADMIN_URL") or database.local_administrator()
     if not url:
         if not administrator:
@@ -213,43 +223,46 @@ def _find_database(wishes: Wishes, known: dict[str, str]) -> tuple[str, database
                 "found no Postgres that lets me make a database: start it and run this as root, or set"
                 " DATABASE_ADMIN_URL or DATABASE_URL in the environment"
             )
-        to_make = database.plan(administrator, wishes.database_name)
-        return to_make.url, to_make
+        database_plan = database.plan(administrator, options.database_name)
+        return database_plan.url, database_plan
     try:
         database.check(url)
     except SetupError:
-        # An earlier run may have been interrupted between the file and the database that it names.
-        left = database.unfinished(administrator, url) if known and administrator else None
-        if left is None:
+        # An earlier run may have been interrupted after it wrote the URL and before it created the database.
+        unfinished = database.unfinished(administrator, url) if saved_values and administrator else None
+        if unfinished is None:
             raise
-        return url, left
+        return url, unfinished
     return url, None
 
 
-def _carry_out(plan: Plan, wishes: Wishes) -> None:
-    """Every step leaves something that the next run finds."""
-    text = wishes.environment.read_text() if wishes.environment.exists() else _HEADER
-    environment_file.write(wishes.environment, environment_file.updated(text, plan.values))
-    click.echo(f"settings    {wishes.environment}")
+def _carry_out(plan: Plan, options: Wishes) -> None:
+    """Write the settings, database, units and proxy files, then check that the coordinator starts.
+
+    Every step can be repeated after an interruption.
+    """
+    text = options.environment.read_text() if options.environment.exists() else _HEADER
+    environment_file.write(options.environment, environment_file.updated(text, plan.values))
+    click.echo(f"settings    {options.environment}")
     if plan.database:
         database.make(plan.database)
         database.check(plan.database.url)
     _migrate()
     click.echo("database    ready")
-    units.write_all(wishes.units, wishes.environment, plan.port)
-    click.echo(f"units       {wishes.units / units.TARGET} and its services")
-    examples = [wishes.environment.parent / name for name in proxies.NAMES]
-    proxies.write_all(wishes.environment.parent, plan.url, plan.port)
-    if wishes.caddy:
-        proxies.serve(wishes.caddy, examples[0])
+    units.write_all(options.units, options.environment, plan.port)
+    click.echo(f"units       {options.units / units.TARGET} and its services")
+    examples = [options.environment.parent / name for name in proxies.NAMES]
+    proxies.write_all(options.environment.parent, plan.url, plan.port)
+    if options.caddy:
+        proxies.serve(options.caddy, examples[0])
         click.echo(f"proxy       Caddy, by {examples[0]}")
     else:
         click.echo(f"proxy       yours to start, by {' or '.join(map(str, examples))}")
-    is_started = wishes.units == units.FOLDER and trial.systemd_runs()
+    is_started = options.units == units.FOLDER and trial.systemd_runs()
     host = plan.values["ALLOWED_HOSTS"].partition(",")[0]
     if is_started:
         trial.start_units()
-        if wishes.caddy:
+        if options.caddy:
             trial.systemctl("reload-or-restart", "caddy")
         trial.await_ready(plan.port, host, None)
         click.echo("processes   run, and start with the machine; a job went through Redis to the worker")
@@ -260,7 +273,7 @@ def _carry_out(plan: Plan, wishes: Wishes) -> None:
         with trial.started(plan.values, plan.port) as processes:
             trial.await_ready(plan.port, host, processes)
         click.echo("processes   tried: a job went through Redis to the worker")
-    _tell(plan, wishes, is_started)
+    _tell(plan, options, is_started)
 
 
 def _migrate() -> None:
@@ -275,48 +288,48 @@ def _migrate() -> None:
         raise SetupError(f"the database cannot be brought up to date: {str(error).strip()}") from None
 
 
-def _tell(plan: Plan, wishes: Wishes, is_started: bool) -> None:
-    """Accounts and codes, each shown as it is made, and what to do next."""
-    # Django's models can be imported only now.
+def _tell(plan: Plan, options: Wishes, is_started: bool) -> None:
+    """Create the first accounts and enrolment codes, print each one, and print the next steps."""
+    # Models can be imported only after `django.setup()`.
     from installation import accounts
 
-    say: Callable[[str], None] = click.echo
+    echo: Callable[[str], None] = click.echo
     organisation = accounts.provide_organisation(plan.organisation, plan.admin)
     click.echo(f"\nThe site of {organisation.name}: {plan.url}, from 127.0.0.1:{plan.port}")
-    accounts.provide_way_in(organisation, plan.url, say)
-    accounts.provide_api_key(organisation, say)
+    accounts.provide_way_in(organisation, plan.url, echo)
+    accounts.provide_api_key(organisation, echo)
     if not is_started:
-        copy = "" if wishes.units == units.FOLDER else f"cp {wishes.units}/quorate* {units.FOLDER}/ && "
-        proxy = " && systemctl reload-or-restart caddy" if wishes.caddy else ""
+        copy = "" if options.units == units.FOLDER else f"cp {options.units}/quorate* {units.FOLDER}/ && "
+        proxy = " && systemctl reload-or-restart caddy" if options.caddy else ""
         click.echo(f"\nStart the site: {copy}systemctl enable --now {units.TARGET}{proxy}")
-    if not wishes.holders:
+    if not options.holders:
         return
     click.echo("\nEach holder, on the own machine:")
-    accounts.provide_codes(organisation, wishes.holders, plan.url, say)
-    threshold = len(wishes.holders) // 2 + 1
-    if len(wishes.holders) > 1:
-        file = "" if wishes.environment == environment_file.DEFAULT else f" --env {wishes.environment}"
+    accounts.provide_codes(organisation, options.holders, plan.url, echo)
+    threshold = len(options.holders) // 2 + 1
+    if len(options.holders) > 1:
+        file = "" if options.environment == environment_file.DEFAULT else f" --env {options.environment}"
         click.echo("\nWhen all have joined, ask them for a key:")
         click.echo(
             f"{_QUORATE} manage{file} create_key --vault Treasury"
-            f" --holders {','.join(wishes.holders)} --threshold {threshold}"
+            f" --holders {','.join(options.holders)} --threshold {threshold}"
         )
 
 
 class _Questions:
-    """Asks a person; where there is none, collects what would have been asked."""
+    """A callable that prompts for a missing option, or records the option if there is no terminal."""
 
     def __init__(self) -> None:
         self._missing: list[str] = []
 
-    def __call__(self, option: str, words: str) -> str:
+    def __call__(self, option: str, prompt: str) -> str:
         if sys.stdin.isatty():
-            return str(click.prompt(words)).strip()
+            return str(click.prompt(prompt)).strip()
         self._missing.append(option)
         return ""
 
     def end(self) -> None:
-        """Raises SetupError naming every option that is missing."""
+        """Raise SetupError with the names of all missing options, if there are any."""
         if self._missing:
             raise SetupError(f"give {', '.join(self._missing)}: there is no terminal to ask at")
 

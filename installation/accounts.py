@@ -1,7 +1,8 @@
-"""The first rows of a site: an organisation, its administrator, an API key, codes for the holders' nodes.
+"""The first records of a new coordinator: an organisation, its administrator, an API key and enrolment codes.
 
-What is shown once is shown before the transaction ends that makes it true: whoever is interrupted has either
-read it or gets another one from the next run. Django is set up before this is imported.
+Each one-time secret is printed before its transaction commits. After an interruption, the operator has
+therefore either seen the secret or gets a new one from the next run. Import this module only after
+`django.setup()`.
 """
 
 from collections.abc import Callable, Sequence
@@ -17,66 +18,77 @@ from vaults.management.printing import shell_actor
 from vaults.models import ApiKey, EnrolmentCode, Member, Node, Organisation, Role
 from vaults.scopes import ALL_SCOPES
 
-# By this name a later run knows the key that an earlier one made.
+# A later run recognizes the API key of an earlier run by this name.
 _KEY_NAME = "setup"
 Say = Callable[[str], None]
 
 
 def provide_organisation(name: str, admin: str) -> Organisation:
-    """The site's organisation; the first one is made, with its administrator. Raises SetupError."""
-    known = list(Organisation.objects.order_by("name")[:20])
-    if not known:
+    """Return the organisation, creating it with the administrator `admin` if none exists.
+
+    Raises SetupError.
+    """
+    existing = list(Organisation.objects.order_by("name")[:20])
+    if not existing:
         try:
             with transaction.atomic():
-                made = services.create_organisation(actor=shell_actor(), name=name)
-                # Nobody learns the password: `provide_way_in` lets the administrator choose one.
-                services.create_admin(actor=shell_actor(), organisation=made, username=admin, name=admin)
+                organisation = services.create_organisation(actor=shell_actor(), name=name)
+                # Nobody learns the password. The link from `provide_way_in` lets the administrator choose
+                # one.
+                services.create_admin(
+                    actor=shell_actor(), organisation=organisation, username=admin, name=admin
+                )
         except ServiceError as error:
             raise SetupError(error.message) from None
-        return made
-    found = [each for each in known if each.name == name] if name else known
-    if len(found) != 1:
-        names = ", ".join(each.name for each in known)
+        return organisation
+    matches = [candidate for candidate in existing if candidate.name == name] if name else existing
+    if len(matches) != 1:
+        names = ", ".join(candidate.name for candidate in existing)
         raise SetupError(f"say which --organisation: {names} (create_organisation makes others)")
-    return found[0]
+    return matches[0]
 
 
-def provide_way_in(organisation: Organisation, url: str, say: Say) -> None:
-    """A one-time link for every administrator who never logged in."""
+def provide_way_in(organisation: Organisation, url: str, echo: Say) -> None:
+    """Print a one-time login link for every administrator who has never logged in."""
     members = Member.objects.filter(organisation=organisation, role=Role.ADMIN, user__last_login=None)
     for member in members.select_related("user"):
         with transaction.atomic():
             code = recovery.make_code(actor=shell_actor(), user=member.user)
-            say(f"{member.user.username} comes in by this link, once, within an hour:")
-            say(f"    {recovery.link(url, code)}")
+            echo(f"{member.user.username} comes in by this link, once, within an hour:")
+            echo(f"    {recovery.link(url, code)}")
 
 
-def provide_api_key(organisation: Organisation, say: Say) -> None:
-    """A key with every right, once."""
+def provide_api_key(organisation: Organisation, echo: Say) -> None:
+    """Create and print an API key with all scopes, unless an earlier run has created it."""
     if ApiKey.objects.filter(organisation=organisation, name=_KEY_NAME).exists():
         return
     with transaction.atomic():
-        made = services.generate_api_key(
+        generated = services.generate_api_key(
             actor=shell_actor(), organisation=organisation, name=_KEY_NAME, scopes=list(ALL_SCOPES)
         )
-        say(f"Programs call the API with this secret key ({made.api_key.curve}); it is not shown again:")
-        say(f"    {made.secret}")
+        echo(
+            f"Programs call the API with this secret key ({generated.api_key.curve}); it is not shown again:"
+        )
+        echo(f"    {generated.secret}")
 
 
-def provide_codes(organisation: Organisation, holders: Sequence[str], url: str, say: Say) -> None:
-    """A line for every holder whose node has not joined, with a code where there is no good one."""
+def provide_codes(organisation: Organisation, holders: Sequence[str], url: str, echo: Say) -> None:
+    """Print a `join` command with a new enrolment code for each holder whose node has not enrolled.
+
+    A holder who still has a valid code gets no new one.
+    """
     for name in holders:
         if Node.objects.filter(organisation=organisation, name=name).exists():
             continue
         codes = EnrolmentCode.objects.filter(organisation=organisation, name=name, used_at=None)
         if codes.filter(expires_at__gt=timezone.now()).exists():
-            say(f"{name} has a code already; if it is lost: create_enrolment_code")
+            echo(f"{name} has a code already; if it is lost: create_enrolment_code")
             continue
         try:
             with transaction.atomic():
                 code = services.create_enrolment_code(
                     actor=shell_actor(), organisation=organisation, name=name
                 )
-                say(f"{name}:  quorate-signer join {url} {code} --start")
+                echo(f"{name}:  quorate-signer join {url} {code} --start")
         except ServiceError as error:
             raise SetupError(f"{name}: {error.message}") from None

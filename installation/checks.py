@@ -1,4 +1,4 @@
-"""What can be wrong on a machine, looked at before anything is changed."""
+"""Preflight checks that `quorate setup` runs before it changes anything. Each raises SetupError."""
 
 import os
 import socket
@@ -18,11 +18,11 @@ from installation.errors import SetupError
 LOCAL_REDIS = "redis://127.0.0.1:6379/0"
 
 
-def folders(*wanted: Path) -> None:
-    """Whether files can be made there."""
-    for folder in wanted:
-        there = next(path for path in (folder, *folder.parents) if path.exists())
-        if not there.is_dir() or not os.access(there, os.W_OK | os.X_OK, effective_ids=True):
+def folders(*paths: Path) -> None:
+    """Check that files can be created in each folder, or in its nearest existing parent."""
+    for folder in paths:
+        existing = next(path for path in (folder, *folder.parents) if path.exists())
+        if not existing.is_dir() or not os.access(existing, os.W_OK | os.X_OK, effective_ids=True):
             hint = (
                 "" if os.geteuid() == 0 else ": run this as root, or name other places with --env and --units"
             )
@@ -30,7 +30,7 @@ def folders(*wanted: Path) -> None:
 
 
 def program() -> None:
-    """Whether the services could start what is installed."""
+    """Check that Quorate is installed in a place that the sandboxed services can read."""
     if hidden := units.hidden_program():
         raise SetupError(
             f"services cannot see {hidden}: install Quorate elsewhere, for example in /opt/quorate,"
@@ -39,7 +39,10 @@ def program() -> None:
 
 
 def address(url: str) -> str:
-    """The site's address as browsers send it; "" for none."""
+    """Validate the coordinator's public URL, and return its origin as browsers send it.
+
+    An empty `url` is returned unchanged.
+    """
     if not url:
         return ""
     try:
@@ -54,26 +57,26 @@ def address(url: str) -> str:
 
 
 def redis_server(url: str, *, on_command_line: bool) -> None:
-    """Whether Redis answers."""
+    """Check that Redis responds, and that its password was not given on the command line."""
     try:
         parts = addresses.server("REDIS_URL", url, "redis", "rediss")
-        readable = addresses.redis_url(url)
+        normalized_url = addresses.redis_url(url)
     except BadSetting as error:
         raise SetupError(str(error)) from None
     if on_command_line and parts.password:
         raise SetupError("others can read a command line: set REDIS_URL in the environment")
-    place = f"{parts.hosts[0] or 'localhost'}, port {parts.ports[0] or 6379}"
+    location = f"{parts.hosts[0] or 'localhost'}, port {parts.ports[0] or 6379}"
     try:
-        with redis.Redis.from_url(readable, socket_connect_timeout=3, socket_timeout=3) as client:
+        with redis.Redis.from_url(normalized_url, socket_connect_timeout=3, socket_timeout=3) as client:
             client.ping()
     except redis.AuthenticationError:
-        raise SetupError(f"Redis ({place}) wants another password: set REDIS_URL") from None
+        raise SetupError(f"Redis ({location}) wants another password: set REDIS_URL") from None
     except redis.RedisError as error:
-        raise SetupError(f"Redis ({place}) does not answer: {error}") from None
+        raise SetupError(f"Redis ({location}) does not answer: {error}") from None
 
 
 def settings(values: Mapping[str, str]) -> None:
-    """Whether the site accepts its settings; from here on they are this process's environment."""
+    """Add `values` to this process's environment, and check that the Django settings accept them."""
     os.environ.update(values)
     try:
         import_module(values["DJANGO_SETTINGS_MODULE"])
@@ -82,15 +85,15 @@ def settings(values: Mapping[str, str]) -> None:
 
 
 def port(number: int, host: str, response_key: str) -> None:
-    """Whether the port is free, or the site's own."""
+    """Check that the port is free, or that this same coordinator is already listening on it."""
     with socket.socket() as probe:
-        # As the web server does: what only closes down is no matter.
+        # The web server sets this option too, so connections that are still closing do not block the port.
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             probe.bind(("127.0.0.1", number))
         except OSError as error:
-            own = SigningKey(bytes.fromhex(response_key)).verify_key.encode().hex()
-            if trial.response_key(number, host) != own:
+            own_key = SigningKey(bytes.fromhex(response_key)).verify_key.encode().hex()
+            if trial.response_key(number, host) != own_key:
                 raise SetupError(
                     f"port {number} of 127.0.0.1: {error.strerror}; choose another --port"
                 ) from None

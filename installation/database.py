@@ -1,4 +1,4 @@
-"""The site's Postgres: looked at, and given a role and a database where an administrator lets us."""
+"""Checks of the Postgres server, and creation of the coordinator's role and database."""
 
 import os
 import pwd
@@ -18,25 +18,32 @@ from config.addresses import server
 from config.environment import BadSetting
 from installation.errors import SetupError
 
-# Debian's Postgres lets the system's user postgres in through this folder, without a password.
+# On Debian, the system user `postgres` can log in without a password through the sockets in this folder.
 _SOCKETS = Path("/var/run/postgresql")
 LOCAL_ADMINISTRATOR = f"postgresql:///postgres?host={_SOCKETS}&user=postgres"
 _OLDEST = 14
-# Migrations make them; Postgres brings them, some systems in a package of their own.
+# Migrations create these extensions. They ship with Postgres, but some systems package them separately.
 _EXTENSIONS = ("btree_gin", "pg_trgm")
 _CONNECT_S = 5
 
 
 @dataclass(frozen=True)
 class Plan:
-    """A role and a database to be made by an administrator; url: the site's own way in."""
+    """A role and a database that are still to be created.
+
+    `administrator` is the URL of an account that may create them. `url` is the coordinator's own connection
+    URL.
+    """
 
     administrator: str = field(repr=False)
     url: str = field(repr=False)
 
 
 def plan(administrator: str, name: str) -> Plan:
-    """Both called `name`, with a fresh password. Raises SetupError where one of them is there."""
+    """Plan a role and a database that are both called `name`, with a new password.
+
+    Raises SetupError if either of them exists.
+    """
     with _connect(administrator) as connection:
         for what, table, column in (("role", "pg_roles", "rolname"), ("database", "pg_database", "datname")):
             query = sql.SQL("SELECT 1 FROM {} WHERE {} = %s")
@@ -51,15 +58,18 @@ def plan(administrator: str, name: str) -> Plan:
 
 
 def unfinished(administrator: str, url: str) -> Plan | None:
-    """What is left of an earlier plan with this url; None where it is not this administrator's server."""
-    own = conninfo_to_dict(url)
+    """Return a plan that completes an interrupted creation of the database at `url`.
+
+    Return None if `url` and `administrator` point to different servers.
+    """
+    parameters = conninfo_to_dict(url)
     with _connect(administrator) as connection:
-        is_same = _place(connection) == (own.get("host"), int(own.get("port") or 5432))
+        is_same = _place(connection) == (parameters.get("host"), int(parameters.get("port") or 5432))
     return Plan(administrator, url) if is_same else None
 
 
 def check(url: str) -> bool:
-    """Whether the site's own database is there and has an organisation. Raises SetupError."""
+    """Check the database at `url`, and return whether it has an organisation. Raises SetupError."""
     with _connect(url) as connection:
         _check_server(connection)
         if not _value(connection, "SELECT to_regclass('vaults_organisation') IS NOT NULL"):
@@ -67,15 +77,15 @@ def check(url: str) -> bool:
         return bool(_value(connection, "SELECT EXISTS (SELECT 1 FROM vaults_organisation)"))
 
 
-def make(planned: Plan) -> None:
-    """Make role and database as planned, as far as they are not there. Raises SetupError."""
-    own = {name: str(value) for name, value in conninfo_to_dict(planned.url).items()}
-    role, database = own["user"], own["dbname"]
-    with _connect(planned.administrator) as connection:
+def make(database_plan: Plan) -> None:
+    """Create the planned role and database, unless they exist. Raises SetupError."""
+    parameters = {name: str(value) for name, value in conninfo_to_dict(database_plan.url).items()}
+    role, database = parameters["user"], parameters["dbname"]
+    with _connect(database_plan.administrator) as connection:
         if not connection.execute("SELECT 1 FROM pg_roles WHERE rolname = %s", [role]).fetchone():
-            # Not the password itself: a server may log the statements that it runs.
+            # Send a SCRAM verifier instead of the password, because the server may log its statements.
             verifier = connection.pgconn.encrypt_password(
-                own["password"].encode(), role.encode(), b"scram-sha-256"
+                parameters["password"].encode(), role.encode(), b"scram-sha-256"
             ).decode()
             statement = sql.SQL("CREATE ROLE {} LOGIN PASSWORD {}")
             connection.execute(statement.format(sql.Identifier(role), sql.Literal(verifier)))
@@ -85,28 +95,31 @@ def make(planned: Plan) -> None:
 
 
 def local_administrator() -> str:
-    """The way in to a Postgres of this machine for root, or "" where there is none."""
+    """Return the administrator URL of the local Postgres, or "" unless there is one and we are root."""
     return LOCAL_ADMINISTRATOR if os.geteuid() == 0 and any(_SOCKETS.glob(".s.PGSQL.*")) else ""
 
 
 def _own_url(connection: psycopg.Connection[Any], name: str) -> str:
-    """The site's way in to the server that `connection` leads to."""
+    """Return a URL with a new password for the role and database `name` on the server of `connection`."""
     host, port = _place(connection)
-    where = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-    own = quote(name, safe="")
-    return f"postgresql://{own}:{secrets.token_hex(24)}@{where}/{own}{_tls(connection)}"
+    netloc = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    quoted_name = quote(name, safe="")
+    return f"postgresql://{quoted_name}:{secrets.token_hex(24)}@{netloc}/{quoted_name}{_tls(connection)}"
 
 
 def _place(connection: psycopg.Connection[Any]) -> tuple[str, int]:
-    """Host and port; for a socket those over which a password counts."""
+    """Return the server's host and port. A Unix socket maps to 127.0.0.1, where password login works."""
     info = connection.info
     return "127.0.0.1" if info.host.startswith("/") else info.host, info.port
 
 
 def _tls(connection: psycopg.Connection[Any]) -> str:
-    given = connection.info.get_parameters()
-    chosen = [f"{key}={quote(given[key], safe='/')}" for key in ("sslmode", "sslrootcert") if key in given]
-    return f"?{'&'.join(chosen)}" if chosen else ""
+    """Return the TLS options of `connection` as the query string of a URL."""
+    parameters = connection.info.get_parameters()
+    options = [
+        f"{key}={quote(parameters[key], safe='/')}" for key in ("sslmode", "sslrootcert") if key in parameters
+    ]
+    return f"?{'&'.join(options)}" if options else ""
 
 
 def _check_server(connection: psycopg.Connection[Any]) -> None:
@@ -114,8 +127,8 @@ def _check_server(connection: psycopg.Connection[Any]) -> None:
         raise SetupError(
             f"Postgres {_OLDEST} or later is needed, this is {connection.info.server_version // 10_000}"
         )
-    there = {name for (name,) in connection.execute("SELECT name FROM pg_available_extensions")}
-    if missing := [name for name in _EXTENSIONS if name not in there]:
+    available = {name for (name,) in connection.execute("SELECT name FROM pg_available_extensions")}
+    if missing := [name for name in _EXTENSIONS if name not in available]:
         raise SetupError(
             f"Postgres lacks its extensions {', '.join(missing)}: install them (package postgresql-contrib)"
         )
@@ -128,16 +141,17 @@ def _value(connection: psycopg.Connection[Any], query: LiteralString) -> Any:
 
 @contextmanager
 def _connect(url: str) -> Iterator[psycopg.Connection[Any]]:
+    """Yield an autocommit connection, and convert all errors to SetupError without showing the password."""
     try:
-        # What the site's settings understand, libpq need not.
+        # Normalize the URL, because the settings accept forms that libpq may not.
         url = server("the address of Postgres", url, "postgresql", "postgres").url()
         parameters = conninfo_to_dict(url)
     except BadSetting as error:
         raise SetupError(str(error)) from None
     except psycopg.ProgrammingError:
-        # The error's own text may show the address with its password.
+        # The exception's text may contain the URL with its password.
         raise SetupError("the address of Postgres has an option behind ? that libpq does not know") from None
-    place = f"{parameters.get('host') or 'this machine'}, port {parameters.get('port') or 5432}"
+    location = f"{parameters.get('host') or 'this machine'}, port {parameters.get('port') or 5432}"
     try:
         with _as_socket_user(parameters):
             connection = psycopg.connect(
@@ -145,19 +159,22 @@ def _connect(url: str) -> Iterator[psycopg.Connection[Any]]:
                 autocommit=True,
             )
     except psycopg.OperationalError as error:
-        why = str(error).strip().splitlines()[-1].removeprefix("connection failed: ")
-        raise SetupError(f"Postgres ({place}) lets nobody in: {why}") from None
+        cause = str(error).strip().splitlines()[-1].removeprefix("connection failed: ")
+        raise SetupError(f"Postgres ({location}) lets nobody in: {cause}") from None
     try:
         with connection:
             yield connection
     except psycopg.Error as error:
         reason = error.diag.message_primary or type(error).__name__
-        raise SetupError(f"Postgres ({place}) refuses: {reason}") from None
+        raise SetupError(f"Postgres ({location}) refuses: {reason}") from None
 
 
 @contextmanager
 def _as_socket_user(parameters: dict[str, Any]) -> Iterator[None]:
-    """A server asks the kernel who calls through a socket: be the user that the address names."""
+    """Temporarily switch from root to the system user in `parameters`, if they use a Unix socket.
+
+    Postgres authenticates such a connection by the caller's user ID (peer authentication).
+    """
     user = str(parameters.get("user", ""))
     through_socket = str(parameters.get("host", "")).startswith("/") and not parameters.get("password")
     if os.geteuid() != 0 or not through_socket or not user:

@@ -1,6 +1,8 @@
-"""The site's environment file: one text for systemd (EnvironmentFile=), shells (`set -a; . FILE`) and us.
+"""Parser and writer for the coordinator's environment file, which systemd, shells and Quorate all read.
 
-What all three read alike is taken: lines NAME=VALUE, the value plain or in quotes; comments; blank lines.
+systemd reads it with EnvironmentFile=, and a shell with `set -a; . FILE`. Only syntax that all three
+interpret in the same way is accepted: NAME=VALUE lines with a plain or quoted value, comments and blank
+lines.
 """
 
 import os
@@ -12,25 +14,28 @@ from pathlib import Path
 DEFAULT = Path("/etc/quorate/site.env")
 
 _NAME = r"[A-Za-z_][A-Za-z0-9_]*"
-# Unquoted, a shell takes other characters for its own, and systemd does not.
+# Other unquoted characters are special to a shell but not to systemd.
 _PLAIN = re.compile(r"[A-Za-z0-9_@%+=:,./?\[\]-]*")
 _SINGLE = re.compile(r"'([^'\n]*)'")
-# In double quotes both know the same four escapes; a bare $ or ` is the shell's.
+# In double quotes, shells and systemd share four escapes. A shell would expand an unescaped $ or backtick.
 _DOUBLE = re.compile(r'"((?:[^"\\$`\n]|\\["\\$`])*)"')
 _ESCAPE = re.compile(r'(["\\$`])')
 
 
 class EnvironmentFileError(ValueError):
-    """The file cannot be read or written; the message says where and why, and never shows a value."""
+    """An error in reading or writing the file. The message says where and why, but never shows a value."""
 
 
 def read(path: Path) -> dict[str, str]:
-    """The variables in the file. Raises EnvironmentFileError."""
+    """Read and parse the file at `path`. Raises EnvironmentFileError."""
     return parse(_text(path), str(path))
 
 
 def parse(text: str, name: str) -> dict[str, str]:
-    """The variables in `text`; name: what errors call it. Raises EnvironmentFileError."""
+    """Return the variables in `text`.
+
+    `name` identifies the file in error messages. Raises EnvironmentFileError.
+    """
     values: dict[str, str] = {}
     for number, line in enumerate(text.split("\n"), start=1):
         if not line.strip() or line.lstrip().startswith("#"):
@@ -45,7 +50,7 @@ def parse(text: str, name: str) -> dict[str, str]:
 
 
 def updated(text: str, values: Mapping[str, str]) -> str:
-    """`text` with these variables set: in their own lines where they have some, else at the end."""
+    """Return `text` with `values` set. Existing lines are replaced in place, and new ones are appended."""
     missing = dict(values)
     lines = []
     for line in text.splitlines():
@@ -58,7 +63,7 @@ def updated(text: str, values: Mapping[str, str]) -> str:
 
 
 def write(path: Path, text: str, *, mode: int = 0o600) -> None:
-    """Put `text` in the file's place, all or nothing; readable by its owner alone, unless `mode` says else.
+    """Write `text` to `path` atomically. By default only the owner can read the file.
 
     Raises EnvironmentFileError.
     """

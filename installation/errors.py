@@ -1,5 +1,5 @@
-"""What ends a set-up, in words for whoever runs it."""
+"""The exception that ends `quorate setup` with a message for the operator."""
 
 
 class SetupError(Exception):
-    """Something stands in the way; the message names it and what to do, and shows no secret."""
+    """A problem that stops the setup. The message names it, says what to do, and contains no secret."""

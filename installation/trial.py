@@ -1,4 +1,4 @@
-"""Does the site work? Its processes run as their units say, and a job goes through Redis to the worker."""
+"""The smoke test of a new coordinator: start its processes, and check that a job reaches the worker."""
 
 import json
 import subprocess
@@ -15,31 +15,31 @@ from installation import units
 from installation.errors import SetupError
 from quickstart.processes import ProcessDied, Processes
 
-# Two Python processes that import all of Django, on a small machine that does other work too.
+# This allows two Python processes to import all of Django on a small, busy machine.
 _PATIENCE_S = 90.0
 
 
 def systemd_runs() -> bool:
-    """Whether this machine was started by systemd (sd_booted(3))."""
+    """Return whether this machine was booted with systemd (see sd_booted(3))."""
     return Path("/run/systemd/system").is_dir()
 
 
 def start_units() -> None:
-    """Start the site now, and whenever the machine starts. Raises SetupError."""
+    """Start the coordinator's units now and at every boot. Raises SetupError."""
     for arguments in (("daemon-reload",), ("enable", units.TARGET), ("restart", units.TARGET)):
         systemctl(*arguments)
 
 
 def systemctl(*arguments: str) -> None:
-    """Raises SetupError with systemd's own words."""
-    done = subprocess.run(["systemctl", *arguments], capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise SetupError(f"systemctl {' '.join(arguments)}: {done.stderr.strip()}")
+    """Run systemctl, and raise SetupError with its error output if it fails."""
+    result = subprocess.run(["systemctl", *arguments], capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise SetupError(f"systemctl {' '.join(arguments)}: {result.stderr.strip()}")
 
 
 @contextmanager
 def started(environment: Mapping[str, str], port: int) -> Iterator[Processes]:
-    """The site's processes as children of this one, for as long as the block lasts."""
+    """Run the coordinator's processes as children of this process for the duration of the block."""
     with tempfile.TemporaryDirectory(prefix="quorate-setup-") as folder:
         processes = Processes(Path(folder))
         try:
@@ -51,9 +51,13 @@ def started(environment: Mapping[str, str], port: int) -> Iterator[Processes]:
 
 
 def await_ready(port: int, host: str, processes: Processes | None) -> None:
-    """Return when the site says that it is ready, its jobs too. Raises SetupError saying what is not."""
+    """Wait until /readyz reports that the coordinator and its background jobs are ready.
+
+    `processes` is None if this process did not start them. Raises SetupError if one of them exits or the wait
+    times out.
+    """
     deadline = time.monotonic() + _PATIENCE_S
-    while (answer := _ask(port, host, "/readyz?jobs=1")) is None or answer[0] != 200:
+    while (response := _ask(port, host, "/readyz?jobs=1")) is None or response[0] != 200:
         if processes is not None:
             try:
                 processes.check()
@@ -63,24 +67,27 @@ def await_ready(port: int, host: str, processes: Processes | None) -> None:
             logs = (
                 "journalctl -u 'quorate-*'" if processes is None else "run the commands of the units by hand"
             )
-            said = "it does not answer" if answer is None else f"it says {json.dumps(answer[1])}"
-            raise SetupError(f"the site is not ready after {_PATIENCE_S:.0f} s: {said}. To see more: {logs}")
+            detail = "it does not answer" if response is None else f"it says {json.dumps(response[1])}"
+            raise SetupError(
+                f"the site is not ready after {_PATIENCE_S:.0f} s: {detail}. To see more: {logs}"
+            )
         time.sleep(0.2)
 
 
 def response_key(port: int, host: str) -> str | None:
-    """The public key of the site that answers on this port, None where none does."""
-    answer = _ask(port, host, "/.well-known/quorate-response-key")
-    return None if answer is None else str(answer[1].get("public_key"))
+    """Return the response signing public key of the coordinator on `port`, or None if none responds."""
+    response = _ask(port, host, "/.well-known/quorate-response-key")
+    return None if response is None else str(response[1].get("public_key"))
 
 
 def _ask(port: int, host: str, path: str) -> tuple[int, dict[str, object]] | None:
+    """Return the status and JSON body of a GET to the local coordinator, or None if the request fails."""
     try:
         with urllib3.PoolManager(retries=False) as pool:
-            answer = pool.request(
+            response = pool.request(
                 "GET", f"http://127.0.0.1:{port}{path}", headers={"Host": host}, timeout=5.0
             )
-        document = answer.json()
+        document = response.json()
     except (HTTPError, ValueError):
         return None
-    return answer.status, document if isinstance(document, dict) else {}
+    return response.status, document if isinstance(document, dict) else {}

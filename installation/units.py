@@ -1,4 +1,4 @@
-"""systemd's units for the processes of a site."""
+"""Templates of the systemd units for the coordinator's processes."""
 
 import re
 from pathlib import Path
@@ -14,7 +14,7 @@ PROCESSES = {
     "worker": "ceremonies, webhooks and letters",
     "beat": "rings for what is due",
 }
-# What the sandbox below hides from a service.
+# The sandbox in `_SERVICE` hides these folders from a service.
 _HIDDEN = tuple(Path(folder) for folder in ("/home", "/root", "/run/user", "/tmp", "/var/tmp"))  # noqa: S108
 
 _TARGET = f"""\
@@ -27,8 +27,8 @@ Wants={" ".join(f"quorate-{name}.service" for name in PROCESSES)}
 WantedBy=multi-user.target
 """
 
-# The processes keep everything in Postgres, so they need no user of their own and no folder to write to.
-# Not MemoryDenyWriteExecute: ctypes makes its callbacks in such memory.
+# The processes store everything in Postgres, so they need neither a permanent user nor a writable folder.
+# MemoryDenyWriteExecute is not set, because ctypes callbacks need memory that is writable and executable.
 _SERVICE = """\
 # Written by `quorate setup`, which writes it anew: put changes into `systemctl edit quorate-{name}`.
 [Unit]
@@ -71,16 +71,16 @@ WantedBy=quorate.target
 
 
 def command(process: str, port: int) -> tuple[str, ...]:
-    """The command line of a process."""
+    """Return the command line of the web, worker or beat process."""
     return (*product.command_line(process), *(("--port", str(port)) if process == "web" else ()))
 
 
 def write_all(folder: Path, environment: Path, port: int) -> None:
-    """The target and a service for each process. Raises EnvironmentFileError."""
-    for name, what in PROCESSES.items():
+    """Write the target and one service per process to `folder`. Raises EnvironmentFileError."""
+    for name, description in PROCESSES.items():
         text = _SERVICE.format(
             name=name,
-            what=what,
+            what=description,
             environment=systemd.escaped(str(environment)),
             command=systemd.command_line(command(name, port)),
         )
@@ -89,19 +89,19 @@ def write_all(folder: Path, environment: Path, port: int) -> None:
 
 
 def read(folder: Path, process: str) -> list[str]:
-    """The command line that the unit of a process starts; [] where there is none."""
+    """Return the command line in the unit of `process`, or an empty list if there is no unit."""
     unit = folder / f"quorate-{process}.service"
-    found = re.search(r"^ExecStart=(.*)$", unit.read_text(), re.MULTILINE) if unit.exists() else None
-    return systemd.read_command_line(found[1]) if found else []
+    match = re.search(r"^ExecStart=(.*)$", unit.read_text(), re.MULTILINE) if unit.exists() else None
+    return systemd.read_command_line(match[1]) if match else []
 
 
 def known_port(folder: Path) -> int | None:
-    """The port that an earlier set-up chose."""
-    words = read(folder, "web")
-    return int(words[words.index("--port") + 1]) if "--port" in words else None
+    """Return the web port that an earlier setup wrote to the unit, or None."""
+    arguments = read(folder, "web")
+    return int(arguments[arguments.index("--port") + 1]) if "--port" in arguments else None
 
 
 def hidden_program() -> Path | None:
-    """What a service could not start, because of where this software is installed."""
+    """Return the path of the `quorate` program if the sandbox would hide it from a service, else None."""
     program = Path(product.command_line("web")[0]).resolve()
     return program if any(program.is_relative_to(folder) for folder in _HIDDEN) else None

@@ -1,1 +1,1 @@
-"""The first run: starts a whole Quorate on loopback, makes a key with it, and stays up to be played with."""
+"""The demo, which starts a complete Quorate on loopback, creates a key, and keeps running for experiments."""

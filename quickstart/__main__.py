@@ -22,33 +22,33 @@ from quickstart.wallets import WalletCallFailed, how_to_refresh
 
 
 class Stopped(BaseException):
-    """SIGTERM or SIGINT arrived; a BaseException, so that nothing on the way swallows it."""
+    """The exception that SIGTERM and SIGINT raise. As a BaseException, it passes `except Exception`."""
 
 
 def main() -> int:
-    """Run the demo.
+    """Run the demo and return its exit status.
 
-    0 when it succeeded, 1 with the reason on stderr when not, 130 when it was interrupted.
+    The status is 0 on success, 1 on failure (with the reason on stderr), and 130 after an interruption.
     """
     options, exit_after = _parse_arguments()
-    # Set explicitly: a shell that starts us in the background has SIGINT ignored.
+    # Set the handler explicitly, because a shell that starts the demo in the background ignores SIGINT.
     signal.signal(signal.SIGINT, _stop)
     signal.signal(signal.SIGTERM, _stop)
-    begun = time.monotonic()
+    started = time.monotonic()
 
-    def say(line: str) -> None:
-        print(f"[{time.monotonic() - begun:5.1f}s] {line}", flush=True)
+    def echo(line: str) -> None:
+        print(f"[{time.monotonic() - started:5.1f}s] {line}", flush=True)
 
     demo = None
     try:
-        demo = Demo(options, say)
+        demo = Demo(options, echo)
         demo.run()
         if exit_after:
-            say(f"All of this is kept in {options.state}; without --exit the demo goes on from there.")
+            echo(f"All of this is kept in {options.state}; without --exit the demo goes on from there.")
         else:
-            _print_how_to_go_on(demo, say)
-            say("Running until Ctrl-C.")
-            _stay_up(demo, say)
+            _print_how_to_go_on(demo, echo)
+            echo("Running until Ctrl-C.")
+            _stay_up(demo, echo)
         return 0
     except (
         DemoFailed,
@@ -63,17 +63,19 @@ def main() -> int:
         print(f"quickstart failed: {error}", file=sys.stderr, flush=True)
         return 1
     except Stopped:
-        # The main job may be unfinished; after it, stopping is the normal way to end.
+        # Once the demo has finished, a signal is the normal way to end it. Before that, it is an
+        # interruption.
         finished = demo is not None and demo.record.data.get("done", False)
         return 0 if finished and not exit_after else 130
     finally:
         _ignore_further_signals()
         if demo is not None:
-            say("Stopping every process ...")
+            echo("Stopping every process ...")
             demo.processes.stop()
 
 
 def _parse_arguments() -> tuple[Options, bool]:
+    """Return the demo's options, and whether `--exit` was given."""
     parser = argparse.ArgumentParser(
         prog=product.command("quickstart"), description="Run a whole Quorate on this machine."
     )
@@ -114,39 +116,40 @@ def _ignore_further_signals() -> None:
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
 
 
-def _stay_up(demo: Demo, say: Callable[[str], None]) -> None:
-    anchors = TrustAnchors(demo.running_nodes(), say)
+def _stay_up(demo: Demo, echo: Callable[[str], None]) -> None:
+    """Watch the child processes and pin missing trust anchors until a signal arrives."""
+    anchors = TrustAnchors(demo.running_nodes(), echo)
     while True:
         threading.Event().wait(1.0)
         demo.processes.check()
         anchors.confirm()
 
 
-def _print_how_to_go_on(demo: Demo, say: Any) -> None:
+def _print_how_to_go_on(demo: Demo, echo: Any) -> None:
     data = demo.record.data
     first = data["nodes"][0]
-    say("")
-    say("To go on by hand:")
-    say(
+    echo("")
+    echo("To go on by hand:")
+    echo(
         f"  API            {data['base_url']}  (key {data['api_public_key'][:16]}..., "
         "secret in the file below)"
     )
-    say(f"  Admin          {data['admin_url']}  user {data['admin_user']}: come in within the hour at")
-    say(f"                 {data['recover_url']}#{demo.way_in(data['admin_user'])}")
-    say(f"  Service node   {data['service_node_id']}")
+    echo(f"  Admin          {data['admin_url']}  user {data['admin_user']}: come in within the hour at")
+    echo(f"                 {data['recover_url']}#{demo.way_in(data['admin_user'])}")
+    echo(f"  Service node   {data['service_node_id']}")
     for entry in data["nodes"]:
         lost = "  (lost: do not put it in a group)" if entry["name"] == data.get("lost_node") else ""
-        say(f"  Node {entry['name']:9} {entry['tss_node_id']}{lost}")
-    say(f"  All of this    {demo.record.path}")
-    say("Try next:")
+        echo(f"  Node {entry['name']:9} {entry['tss_node_id']}{lost}")
+    echo(f"  All of this    {demo.record.path}")
+    echo("Try next:")
     node = DemoNode(first["name"], Path(first["state_dir"]))
     for command in (("info",), ("requests", "--all"), ("keys",)):
-        say(f"  {node.typed(*command)}")
-    say(f"  {reveal(demo.record)}")
-    say("New shares for the wallet: ask for a room, join it with the user's device, take them into use:")
+        echo(f"  {node.typed(*command)}")
+    echo(f"  {reveal(demo.record)}")
+    echo("New shares for the wallet: ask for a room, join it with the user's device, take them into use:")
     for line in how_to_refresh(demo.record):
-        say(f"  {line}")
-    say("")
+        echo(f"  {line}")
+    echo("")
 
 
 if __name__ == "__main__":

@@ -15,8 +15,8 @@ from signers.vault.node import open_store
 class TrustAnchors:
     """Gives a demo node the trust anchor that it lacks, from the store of a demo node that holds the key."""
 
-    def __init__(self, nodes: Sequence[DemoNode], say: Callable[[str], None]) -> None:
-        self._nodes, self._say = nodes, say
+    def __init__(self, nodes: Sequence[DemoNode], echo: Callable[[str], None]) -> None:
+        self._nodes, self._say = nodes, echo
         self._reported: set[str] = set()
 
     def confirm(self) -> None:

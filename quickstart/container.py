@@ -1,7 +1,7 @@
-"""The demo of docker/compose.yaml, step by step in containers that share the folder /demo.
+"""The steps of the demo in docker/compose.yaml, which run in containers that share the folder /demo.
 
-`setup FOLDER` makes the organisation; `node FOLDER NAME` makes a node on first use, waits for the others'
-cards, pins them and runs.
+`setup FOLDER` creates the organisation. `node FOLDER NAME` creates a node on first use, waits for the cards
+of the other nodes, pins them and runs the node.
 """
 
 import json
@@ -19,22 +19,24 @@ _PATIENCE_S = 120.0
 
 
 def setup(folder: Path) -> None:
-    """Write setup.json with the demo's secrets, once."""
+    """Create the demo organisation and write its secrets to setup.json, unless that file exists."""
     target = folder / "setup.json"
     if target.exists():
         return
-    done = subprocess.run(python("-m", "quickstart.site_setup"), cwd=ROOT, check=True, stdout=subprocess.PIPE)
+    result = subprocess.run(
+        python("-m", "quickstart.site_setup"), cwd=ROOT, check=True, stdout=subprocess.PIPE
+    )
     partial = target.with_suffix(".new")
     descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     with os.fdopen(descriptor, "wb") as file:
-        file.write(done.stdout)
+        file.write(result.stdout)
     partial.rename(target)
 
 
 def run_node(folder: Path, name: str, coordinator: str) -> None:
-    """Become the node; does not return."""
+    """Prepare the node `name`, then replace this process with it. This function does not return."""
     (folder / "nodes").mkdir(mode=0o700, exist_ok=True)
-    nodes = {each: DemoNode(each, folder / "nodes" / each) for each in NAMES}
+    nodes = {node_name: DemoNode(node_name, folder / "nodes" / node_name) for node_name in NAMES}
     node = nodes[name]
     if not _card(node):
         codes = json.loads((folder / "setup.json").read_text())["codes"]
@@ -51,7 +53,7 @@ def run_node(folder: Path, name: str, coordinator: str) -> None:
 
 
 def _card(node: DemoNode) -> bool:
-    """Whether the node has written its card whole, which it does last."""
+    """Return whether the node's card file is complete. Writing it is the last step of creating a node."""
     try:
         return bool(json.loads(node.card().read_text()))
     except (OSError, ValueError):

@@ -1,6 +1,6 @@
-"""The demo itself: what the quickstart does, step by step.
+"""The demo's top-level sequence: start the coordinator and nodes, then run the scenario, backups and wallet.
 
-Every step is recorded, so a second run adds nothing.
+Every step is recorded, so a second run repeats nothing.
 """
 
 import json
@@ -26,12 +26,16 @@ from quickstart.story import Story
 
 
 class DemoFailed(Exception):
-    """The demo cannot go on; the message says why and what to do."""
+    """An error that stops the demo. The message says why and what to do."""
 
 
 @dataclass(frozen=True)
 class Options:
-    """state: folder of the demo; port: of the site, 0 to choose one, None for the default or the last one."""
+    """The demo's command-line options.
+
+    `state` is the demo's folder. `port` is the coordinator's port: 0 picks a free one, and None means the
+    last or default port. `approve` is "auto" or "manual".
+    """
 
     state: Path
     port: int | None
@@ -42,11 +46,11 @@ DEFAULT_PORT = 8700
 
 
 class Demo:
-    """A whole Quorate on loopback in one state folder."""
+    """A complete Quorate installation on loopback, with all its data in one state folder."""
 
-    def __init__(self, options: Options, say: Callable[[str], None]) -> None:
+    def __init__(self, options: Options, echo: Callable[[str], None]) -> None:
         self._options = options
-        self._say = say
+        self._say = echo
         self._started = time.monotonic()
         state = options.state
         state.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -60,7 +64,7 @@ class Demo:
         }
 
     def run(self) -> None:
-        """Set up what is missing, start every process and run the main job unless it is done already."""
+        """Set up whatever is missing, start every process, and run the scenario unless it has finished."""
         port = self._choose_port()
         self._environment["QUORATE_PORT"] = str(port)
         setup = self._set_up_site()
@@ -93,7 +97,7 @@ class Demo:
             self.record.update(demo_seconds=round(time.monotonic() - self._started, 1), done=True)
 
     def running_nodes(self) -> list[DemoNode]:
-        """Return the holders' nodes and the service signer, without the node that the story lost."""
+        """Return the holders' nodes and the service signer, without the node that the scenario loses."""
         return [node for node in self._nodes.values() if node.name != self.record.data.get("lost_node")]
 
     def _choose_port(self) -> int:
@@ -112,6 +116,7 @@ class Demo:
             return int(probe.getsockname()[1])
 
     def _set_up_site(self) -> dict[str, Any]:
+        """Create or migrate the coordinator's database, and return the contents of setup.json."""
         saved = self._options.state / "setup.json"
         if not saved.exists():
             self._say("Preparing the coordinator's database (SQLite) ...")
@@ -121,7 +126,7 @@ class Demo:
                     "Remove the folder or name another with --state."
                 )
             people = ["--people"] if self._options.approve == "manual" else []
-            done = subprocess.run(
+            result = subprocess.run(
                 python("-m", "quickstart.site_setup", *people),
                 cwd=ROOT,
                 env=self._full_environment(),
@@ -129,25 +134,25 @@ class Demo:
                 text=True,
                 check=False,
             )
-            if done.returncode != 0:
-                raise DemoFailed(f"The database could not be prepared:\n{done.stderr.strip()}")
-            Record(saved).update(**json.loads(done.stdout))
+            if result.returncode != 0:
+                raise DemoFailed(f"The database could not be prepared:\n{result.stderr.strip()}")
+            Record(saved).update(**json.loads(result.stdout))
         else:
-            # An older version may have made it.
+            # An older version may have created the database.
             self._run_manage("migrate", "--no-input")
         return Record(saved).data
 
     def way_in(self, username: str) -> str:
-        """A one-time code, good for an hour, with which a person opens an account of the site."""
+        """Return a one-time code, valid for an hour, with which `username` can log in."""
         return str(self._manage("recover_account", "--username", username)["code"])
 
     def _manage(self, *arguments: str) -> dict[str, Any]:
-        """What a management command of the site prints."""
+        """Run a management command of the coordinator, and return its parsed JSON output."""
         printed: dict[str, Any] = json.loads(self._run_manage(*arguments))
         return printed
 
     def _run_manage(self, *arguments: str) -> str:
-        done = subprocess.run(
+        result = subprocess.run(
             python("manage.py", *arguments),
             cwd=ROOT,
             env=self._full_environment(),
@@ -155,9 +160,9 @@ class Demo:
             text=True,
             check=False,
         )
-        if done.returncode != 0:
-            raise DemoFailed(f"manage.py {arguments[0]} failed:\n{done.stderr.strip()}")
-        return done.stdout
+        if result.returncode != 0:
+            raise DemoFailed(f"manage.py {arguments[0]} failed:\n{result.stderr.strip()}")
+        return result.stdout
 
     def _full_environment(self) -> dict[str, str]:
         return {**os.environ, **self._environment}
@@ -167,16 +172,18 @@ class Demo:
             f"Starting the coordinator on http://127.0.0.1:{port} (web process and Celery worker in one) ..."
         )
         self._environment["SITE_URL"] = f"http://localhost:{port}"
-        site = python("-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(port))
-        site += ("--timeout-keep-alive", str(product.KEEP_ALIVE_S))
-        # Nothing stands in front of it: a forwarded address would be the caller's own invention.
+        command = python(
+            "-m", "uvicorn", "config.asgi:application", "--host", "127.0.0.1", "--port", str(port)
+        )
+        command += ("--timeout-keep-alive", str(product.KEEP_ALIVE_S))
+        # There is no proxy in front of the demo, so a forwarded address could only be forged by the client.
         self.processes.start(
             "site",
-            (*site, "--no-access-log", "--no-proxy-headers", "--timeout-graceful-shutdown", "3"),
+            (*command, "--no-access-log", "--no-proxy-headers", "--timeout-graceful-shutdown", "3"),
             self._environment,
         )
         origin = f"http://127.0.0.1:{port}"
-        answer = self._wait_for(
+        response = self._wait_for(
             lambda: _get_json(f"{origin}/.well-known/quorate-response-key"), "the site to answer", 120
         )
         self.record.update(
@@ -184,7 +191,7 @@ class Demo:
             base_url=f"{origin}/v2",
             api_secret=setup["api_secret"],
             api_public_key=setup["api_public_key"],
-            response_public_key=answer["public_key"],
+            response_public_key=response["public_key"],
             admin_url=f"http://localhost:{port}/admin/",
             admin_user=setup["admin_user"],
             recover_url=f"http://localhost:{port}/account/recover",
@@ -239,7 +246,8 @@ class Demo:
             entry["pid"] = child.pid if child else None
         self.record.update(nodes=self.record.data["nodes"], site_pid=self.processes.children["site"].pid)
 
-    def _wait_for(self, probe: Callable[[], Any], what: str, seconds: float) -> Any:
+    def _wait_for(self, probe: Callable[[], Any], description: str, seconds: float) -> Any:
+        """Poll `probe` until it returns a true value, and return that value. Raises DemoFailed."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             self.processes.check()
@@ -248,7 +256,7 @@ class Demo:
                 return value
             time.sleep(0.1)
         raise DemoFailed(
-            f"Waited {seconds:.0f} seconds for {what}. The logs are in {self._options.state / 'logs'}."
+            f"Waited {seconds:.0f} seconds for {description}. The logs are in {self._options.state / 'logs'}."
         )
 
 

@@ -1,4 +1,4 @@
-"""The end of the demo's story: a payment that a node's rule allows, and one that is above it."""
+"""The demo's two example payments: one that a node's rule allows, and one that exceeds the rule's limit."""
 
 from mpc.message_hash import hash_message
 from wire.book import Book, Payee, Token
@@ -10,14 +10,14 @@ PATH = "m/44/60/0/0/0"
 PAID, REFUSED = 12_500, 25_000
 _ETHEREUM, _USDC_DECIMALS = "chain 1", 6
 _USDC = bytes.fromhex("a0b86991c6218b36c1d19d4a2e9eb0ce3606eb48")
-# An example address of EIP-55: the demo signs, and sends nothing.
+# An example address from EIP-55. The demo signs transactions but never broadcasts them.
 _PAYROLL = bytes.fromhex("52908400098527886e0f7030069857d2e4169ee7")
-# What the vault calls them, in its policy.
+# The address book in the vault's policy, which names the recipient and the token.
 BOOK = Book(
     (Payee("payroll", _ETHEREUM, "0x52908400098527886E0F7030069857D2E4169EE7"),),
     (Token(_ETHEREUM, "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48", "USDC", _USDC_DECIMALS),),
 )
-# Of a node, in place of the one that signs everything.
+# The node rule that replaces the default rule, which signs everything.
 RULE = """
 [[rule]]
 types = ["Sign"]
@@ -29,7 +29,7 @@ action = "{action}"
 
 
 def transaction(usdc: int, nonce: int) -> bytes:
-    """Unsigned, as a wallet makes it."""
+    """Return an unsigned EIP-1559 transaction that pays `usdc` whole USDC to the payroll address."""
     amount = usdc * 10**_USDC_DECIMALS
     transfer = hash_message("keccak256", b"transfer(address,uint256)")[:4]
     return Transaction(
@@ -46,5 +46,5 @@ def transaction(usdc: int, nonce: int) -> bytes:
 
 
 def in_words(message: bytes) -> str:
-    """As all who approve read it."""
+    """Return the summary of an unsigned transaction that approvers see."""
     return summary([effects("ecdsa", "keccak256", message)], BOOK)

@@ -1,4 +1,4 @@
-"""Child processes that never outlive their parent, each with a log file of its own."""
+"""Supervision of child processes that never outlive their parent. Each child has its own log file."""
 
 import ctypes
 import os
@@ -14,17 +14,18 @@ ROOT = Path(__file__).resolve().parent.parent
 _PR_SET_PDEATHSIG = 1
 _LIBC = ctypes.CDLL(None, use_errno=True)
 STOP_GRACE_S = 8.0
-# What children run on. The tests' environment holds more than users have; they put the product's here.
+# The Python interpreter for child processes. Tests replace it with the product's interpreter, because their
+# own environment has packages that users do not have.
 interpreter = sys.executable
 
 
 class ProcessDied(Exception):
-    """A child ended by itself; the message names it and the end of its log."""
+    """An unexpected exit of a child process. The message names the child and quotes the end of its log."""
 
 
 @dataclass
 class Child:
-    """A running child process and what is needed to start it again."""
+    """A child process, with the arguments and environment needed to restart it."""
 
     name: str
     arguments: tuple[str, ...]
@@ -46,7 +47,7 @@ class Child:
 
 
 class Processes:
-    """The children of this process; `stop()` ends them all, and the kernel does if this process is killed."""
+    """The children of this process. `stop` ends them all, as does the kernel if this process is killed."""
 
     def __init__(self, log_dir: Path) -> None:
         log_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -56,7 +57,7 @@ class Processes:
     def start(
         self, name: str, arguments: Sequence[str], environment: Mapping[str, str] | None = None
     ) -> Child:
-        """Start `arguments` (argv) with `environment` added to ours; output goes to <log_dir>/<name>.log."""
+        """Start a child with `environment` added to this process's, and log its output to `name`.log."""
         log = self._log_dir / f"{name}.log"
         with log.open("ab") as output:
             process = subprocess.Popen(
@@ -74,18 +75,18 @@ class Processes:
         return child
 
     def end(self, name: str) -> None:
-        """Kill a child for good: it is no longer missed."""
+        """Kill a child and stop supervising it."""
         child = self.children.pop(name)
         child.process.kill()
         child.process.wait()
 
     def restart(self, name: str) -> Child:
-        """Start a child that has ended once more."""
+        """Start a child again after it has exited."""
         child = self.children[name]
         return self.start(name, child.arguments, child.environment)
 
     def check(self) -> None:
-        """Raise ProcessDied if a child has ended."""
+        """Raise ProcessDied if a child has exited."""
         for child in self.children.values():
             if not child.running:
                 raise ProcessDied(
@@ -94,7 +95,7 @@ class Processes:
                 )
 
     def stop(self) -> None:
-        """Ask every child to end, wait, and kill those that stay."""
+        """Send SIGTERM to all children, and kill those that are still running after the grace period."""
         alive = [child for child in self.children.values() if child.running]
         for child in reversed(alive):
             child.process.terminate()
@@ -108,13 +109,14 @@ class Processes:
 
 
 def python(*arguments: str) -> tuple[str, ...]:
-    """The argument vector that runs `arguments` with the product's interpreter."""
+    """Return the process arguments that run `arguments` with the product's interpreter."""
     return (interpreter, *arguments)
 
 
 def die_with_parent() -> None:
-    # Runs in the child before exec: the kernel ends the child when the parent is gone, however it went.
+    """Make the kernel kill this process when its parent exits, for whatever reason."""
+    # This runs in the child, before exec.
     _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-    # An ignored SIGINT would be inherited.
+    # Restore the default handlers, because an ignored signal would stay ignored after exec.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)

@@ -1,4 +1,4 @@
-"""quickstart.json: what a person or a script needs to go on with the running demo."""
+"""The demo's state file, quickstart.json, with the values that a user or script needs to use the demo."""
 
 import json
 import os
@@ -7,13 +7,14 @@ from typing import Any
 
 
 class Record:
-    """The file's content as a dictionary, written whole or not at all, readable by its owner only."""
+    """A JSON file that is loaded into `data`. It is written atomically, and only its owner can read it."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self.data: dict[str, Any] = json.loads(path.read_text()) if path.exists() else {}
 
     def update(self, **values: Any) -> None:
+        """Merge `values` into `data` and save the file."""
         self.data.update(values)
         draft = self.path.with_suffix(".tmp")
         descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)

@@ -1,4 +1,4 @@
-"""The end of the demo: two holders back up their nodes, and it is proved that their files give the key."""
+"""The demo's recovery test: two holders back up their nodes, and their files are shown to recover the key."""
 
 import subprocess
 import sys
@@ -10,40 +10,40 @@ from quickstart.nodes import DemoNode, in_parallel
 from quickstart.processes import ROOT
 from quickstart.record import Record
 
-# As many of the Main group as give the key back.
+# Enough holders of the Main group to recover the key.
 HOLDERS = ("alice", "carol")
 PROGRAM = ROOT / "verifier" / "quorate_recover.py"
 
 
 class DrillFailed(Exception):
-    """The backups do not give the key back; the message is what the program said."""
+    """A failure to recover the key from the backups. The message has the recovery program's output."""
 
 
-def drill(nodes: Mapping[str, DemoNode], folder: Path, record: Record, say: Callable[[str], None]) -> None:
-    """Back up, start a copy of each node from its file, and prove the key without revealing it.
+def drill(nodes: Mapping[str, DemoNode], folder: Path, record: Record, echo: Callable[[str], None]) -> None:
+    """Back up the holders' nodes, test each restore, and verify the key's recovery without revealing it.
 
-    folder: for files and passwords; made here, so that a drill that was interrupted begins anew. Raises
-    DrillFailed, NodeError.
+    `folder` receives the backups and passwords. It is emptied first, so that an interrupted test starts
+    again. Raises `DrillFailed` or `NodeError`.
     """
     started = time.monotonic()
     folder.mkdir(mode=0o700, exist_ok=True)
-    for left in folder.iterdir():
-        left.unlink()
-    say(f"Recovery drill: {' and '.join(HOLDERS)} back up their nodes and start a copy from each file ...")
+    for leftover in folder.iterdir():
+        leftover.unlink()
+    echo(f"Recovery drill: {' and '.join(HOLDERS)} back up their nodes and start a copy from each file ...")
     files = [folder / f"{name}.quorate" for name in HOLDERS]
     in_parallel(lambda file: nodes[file.stem].back_up(file), files)
-    # A real holder types it: nobody has them all.
+    # In real use each holder types their own password, and nobody has all of them.
     passwords = folder / "passwords"
     passwords.touch(mode=0o600)
     passwords.write_text("".join(file.with_suffix(".password").read_text() for file in files))
-    # -ES: without our code and its packages, as on the machine on which it would be done.
+    # -ES runs the program without Quorate and its packages, as on a real recovery machine.
     command = [sys.executable, "-ES", str(PROGRAM), "verify", *map(str, files), "--passwords", str(passwords)]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise DrillFailed(f"The backups do not give the key back: {done.stdout}{done.stderr}")
-    say("  These two files, on a machine without Quorate, would give the private keys of:")
-    for line in done.stdout.splitlines()[1:]:
-        say(f"  {line.strip()}")
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise DrillFailed(f"The backups do not give the key back: {result.stdout}{result.stderr}")
+    echo("  These two files, on a machine without Quorate, would give the private keys of:")
+    for line in result.stdout.splitlines()[1:]:
+        echo(f"  {line.strip()}")
     record.update(
         recovery={
             "files": [str(file) for file in files],
@@ -54,6 +54,6 @@ def drill(nodes: Mapping[str, DemoNode], folder: Path, record: Record, say: Call
 
 
 def reveal(record: Record) -> str:
-    """The command that would print the keys."""
-    made = record.data["recovery"]
-    return f"python3 {PROGRAM} reveal {' '.join(made['files'])} --passwords {made['passwords']}"
+    """Return the shell command that prints the private keys from the demo's backups."""
+    recovery = record.data["recovery"]
+    return f"python3 {PROGRAM} reveal {' '.join(recovery['files'])} --passwords {recovery['passwords']}"

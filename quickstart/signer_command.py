@@ -1,7 +1,7 @@
-"""`signer` commands, each in a process of its own that begins at once.
+"""A fork server that runs `signer` commands quickly, each in its own process.
 
-Most of a short command's time goes into reading the program. So it is read once, by a process that then forks
-for each command.
+A short command spends most of its time on imports. One server process therefore imports the code once and
+forks for each command.
 """
 
 import contextlib
@@ -25,7 +25,7 @@ _starting = threading.Lock()
 
 
 class Finished(NamedTuple):
-    """A command that has ended: its exit status and what it printed."""
+    """The exit status, standard output and standard error of a finished command."""
 
     status: int
     output: str
@@ -33,7 +33,7 @@ class Finished(NamedTuple):
 
 
 def run(arguments: tuple[str, ...]) -> Finished:
-    """Run `signer` with these arguments; after a minute it is killed."""
+    """Run `signer` with `arguments` and return the result. The command is killed after a minute."""
     with _starting:
         commands, _process = _reader()
     ours, theirs = socket.socketpair()
@@ -49,28 +49,32 @@ def run(arguments: tuple[str, ...]) -> Finished:
 
 @cache
 def _reader() -> "tuple[socket.socket, subprocess.Popen[bytes]]":
-    """The socket by which a process that reads the program takes commands, until this one ends; and it."""
-    # Each message arrives whole.
+    """Start the fork server on first use, and return its command socket and its process.
+
+    The server exits when this process does.
+    """
+    # SOCK_SEQPACKET preserves message boundaries.
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with theirs:
-        # Not multiprocessing: its children take sys.path, and so the packages, from this process.
+        # multiprocessing is not used, because its children would inherit this process's sys.path and
+        # packages.
         process = subprocess.Popen(
             python("-c", f"from quickstart.signer_command import serve; serve({theirs.fileno()})"),
             cwd=ROOT,
             stdin=subprocess.DEVNULL,
             pass_fds=[theirs.fileno()],
-            # Ctrl-C is for the story, which may still need a command to end well.
+            # Ctrl-C must reach only the demo, which may still need a command to shut down cleanly.
             start_new_session=True,
         )
     return ours, process
 
 
 def serve(descriptor: int) -> None:
-    """Run each command that comes by this socket in a fork, until the other end is closed."""
-    # Here: whoever only asks for commands need not read the program.
+    """Run each command that arrives on the socket `descriptor` in a fork, until the socket is closed."""
+    # This is imported here, so that clients of the fork server do not have to import it.
     from signers.cli import main
 
-    # Nobody waits for the forks.
+    # Nothing waits for the forks, so let the kernel reap them.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     commands = socket.socket(fileno=descriptor)
     while True:
@@ -88,13 +92,14 @@ def serve(descriptor: int) -> None:
 
 
 def _finish(main: click.Command, arguments: list[str]) -> Finished:
+    """Run a click command in this process, and capture its exit status and output."""
     status, output, errors = 0, io.StringIO(), io.StringIO()
     with contextlib.redirect_stdout(output), contextlib.redirect_stderr(errors):
         try:
             main(arguments, prog_name="signer")
         except SystemExit as end:
             status = end.code if isinstance(end.code, int) else 1
-        except Exception:  # noqa: BLE001 - as the interpreter does at the end of a program
+        except Exception:  # noqa: BLE001 - print it, as the interpreter would
             traceback.print_exc()
             status = 1
     return Finished(status, output.getvalue(), errors.getvalue())

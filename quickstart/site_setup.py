@@ -1,7 +1,7 @@
-"""Prepares the coordinator's database of the demo; run once in a process of its own, prints JSON.
+"""A script that prepares the demo coordinator's database and prints the result as JSON.
 
-Does what an operator does with the management commands, through the same services. `--people`: every node of
-a holder gets an owner, who can log in and finds in the inbox what waits.
+It runs once, in its own process, and calls the same services as an operator's management commands. With
+`--people`, each holder's node gets an owner who can log in and see waiting requests in the inbox.
 """
 
 import json
@@ -16,7 +16,7 @@ NODES = ("alice", "bob", "carol", "dave", "erin")
 
 
 def main() -> None:
-    """Migrate, make the organisation, its admin, an API key and an enrolment code for every node."""
+    """Migrate, then create the organisation, its admin, an API key and an enrolment code for every node."""
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "config.settings.embedded")
     django.setup()
     call_command("migrate", verbosity=0, interactive=False)
@@ -32,12 +32,12 @@ def main() -> None:
     key = services.generate_api_key(
         actor=actor, organisation=organisation, name="quickstart", scopes=list(ALL_SCOPES)
     )
-    people = NODES if "--people" in sys.argv else ()
+    usernames = NODES if "--people" in sys.argv else ()
     owners = {}
-    for name in people:
-        # Nobody learns it: people come in with a one-time code (Demo.way_in).
+    for name in usernames:
+        # Nobody learns this password. Users log in with a one-time code (see `Demo.way_in`).
         user = services.create_user(actor=actor, username=name, password=secrets.token_urlsafe())
-        # No mail leaves the machine: letters go to the site's log.
+        # No e-mail leaves the machine, because the demo writes e-mails to the coordinator's log.
         services.set_email(actor=actor, user=user, email=f"{name}@example.com")
         owners[name] = services.add_member(
             actor=actor, organisation=organisation, user=user, role="approver", name=name
@@ -61,7 +61,7 @@ def main() -> None:
             "api_secret": key.secret,
             "api_public_key": key.api_key.public_key,
             "codes": codes,
-            "people": list(people),
+            "people": list(usernames),
         },
         sys.stdout,
     )

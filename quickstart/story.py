@@ -1,7 +1,6 @@
-"""The main job of the demo: one root key from its making to a signature, with a holder lost on the way.
+"""The demo's main scenario: create a root key, share it with more groups, recover a lost holder, and sign.
 
-Each step is recorded when it begins and when it has succeeded, so a demo that was interrupted goes on where
-it was.
+Each step is recorded when it starts and when it succeeds, so an interrupted demo resumes where it stopped.
 """
 
 import shutil
@@ -24,7 +23,7 @@ MAIN, SIGNING, RECOVERY = ("alice", "bob", "carol"), ("service", "alice"), ("ser
 LOST, SPARE = "bob", "dave"
 MESSAGE, SIGNING_PATH = "Quorate signs", "m/0/7"
 TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
-# People who try things meanwhile have ended or overtaken it: it is asked for again.
+# A request in one of these states is submitted again, because a user's experiments may have ended it.
 _CALLED_OFF = ("Rejected", "Expired", "Cancelled", "Unsatisfiable")
 _OPEN = ("AwaitingApproval", "Approved", "Running")
 _WRONG_STATE = 2029
@@ -32,17 +31,21 @@ _PATIENCE_S = 120
 
 
 class StoryFailed(Exception):
-    """A step did not end as it should; the message says why."""
+    """A step that did not end as expected. The message says why."""
 
 
 class _Overtaken(Exception):
-    """Somebody else has made the vault's key."""
+    """A signal that somebody else has already generated the vault's key."""
 
 
 @dataclass(frozen=True)
 class Step:
-    """One request. name: its key in the record; voters: whose approvals do; holders: who has shares of
-    the group afterwards; group: the record's key of the target group."""
+    """One request of the scenario.
+
+    `name` is its key in the state file, and `group` is the key under which the target group's ID is stored.
+    `voters` are the nodes whose approvals are enough. `holders` have shares of the group afterwards. `make`
+    submits the request and returns its ID.
+    """
 
     name: str
     title: str
@@ -53,7 +56,7 @@ class Step:
 
 
 class Story:
-    """Runs the steps against the API and reads the outcome from the nodes' own stores (R3)."""
+    """The runner that submits each step to the API and checks the result in the nodes' own stores (R3)."""
 
     def __init__(
         self,
@@ -78,7 +81,7 @@ class Story:
         self._ids["service"] = record.data["service_node_id"]
 
     def run(self) -> None:
-        """Every step that has not succeeded yet. Raises StoryFailed."""
+        """Run every step that has not succeeded yet. Raises `StoryFailed`."""
         now_main = tuple(SPARE if name == LOST else name for name in MAIN)
         main_group, signing_group, recovery_group = "main_group_id", "signing_group_id", "recovery_group_id"
         self._make_key(
@@ -95,7 +98,8 @@ class Story:
             self._do(Step(kind, title, voters, holders, group, self._from_main(group)))
         self._lose_a_node()
         title = f"Recovery: the Recovery group gives {SPARE} the lost holder's place"
-        # Of the Recovery group the service signer approves by itself, and carol with her vote for Main.
+        # In the Recovery group, the service signer approves automatically, and carol's vote for Main also
+        # counts.
         self._do(Step("recovery", title, now_main, now_main, main_group, self._recovery))
         title = "Refresh: new shares for the Main group, old ones worthless"
         self._do(Step("refresh", title, now_main, now_main, main_group, self._refresh))
@@ -105,7 +109,7 @@ class Story:
         self._pay_by_rule()
 
     def check_keys(self) -> None:
-        """Every holder of every group has the root keys that the coordinator shows."""
+        """Check that every holder of every group has the root keys that the coordinator reports."""
         groups = (("main_group_id", (*MAIN, SPARE)), ("signing_group_id", SIGNING))
         for group, holders in (*groups, ("recovery_group_id", RECOVERY)):
             self._check_group(group, tuple(name for name in holders if name != LOST))
@@ -115,7 +119,7 @@ class Story:
         self._show_addresses()
 
     def _show_addresses(self) -> None:
-        """R3: those that follow from the keys that the nodes hold."""
+        """Print the vault's first addresses, after checking them against the verified root keys (R3)."""
         roots = [ExtendedPublicKey.parse(key, curve.lower()) for curve, key in self._claimed().items()]
         path = f"/vaults/{self._record.data['vault_id']}/addresses"
         self._say("So the vault is paid at:")
@@ -127,7 +131,7 @@ class Story:
                 )
             self._say(f"  {chain:9} {shown['addresses'][0]['address']}")
 
-    # what each step asks for
+    # Methods that submit the request of each step.
 
     def _key_gen(self) -> str:
         if self._claimed():
@@ -166,20 +170,20 @@ class Story:
         return str(request["tss_request_id"])
 
     def _check_signature(self) -> None:
-        """With a library that had no part in it, under a key that follows from what the nodes hold."""
+        """Verify the signature with an independent library, under a key derived from the root key."""
         request = self._api.get(f"/requests/{self._record.data['requests']['sign']}")
-        (made,) = request["signatures"]
+        (signature,) = request["signatures"]
         root = ExtendedPublicKey.parse(self._claimed()["SECP256K1"], "secp256k1")
         key = root.derive(parse_path(SIGNING_PATH)).key
-        if not PublicKey(key).verify(bytes.fromhex(made["der"]), MESSAGE.encode()):
+        if not PublicKey(key).verify(bytes.fromhex(signature["der"]), MESSAGE.encode()):
             raise StoryFailed("The signature does not verify under the key that the nodes hold")
         self._say(f"  Verified under the key {key.hex()}:")
-        self._say(f"  {made['der']}")
+        self._say(f"  {signature['der']}")
 
     def _pay_by_rule(self) -> None:
-        """R35: alice's node signs a payment that her rule allows, and refuses one that is larger."""
+        """Show that alice's node signs a payment that its rule allows, and refuses a larger one (R35)."""
         vault = f"/vaults/{self._record.data['vault_id']}"
-        # A vault of an older demo has no book, in which the payee has a name.
+        # A vault from an older demo has no address book, which the rule needs for the recipient's name.
         if "paid" in self._record.data or "book" not in self._api.get(f"{vault}/policy")["policy"]:
             return
         alice, action = self._nodes["alice"], "ask" if self._by_hand else "auto"
@@ -229,9 +233,10 @@ class Story:
         request = self._api.post(f"/wallets/mpc/vaults/{data['vault_id']}/tss_requests", body)
         return str(request["tss_request_id"])
 
-    # steps
+    # Methods that run the steps.
 
     def _make_key(self, step: Step) -> None:
+        """Create the vault and its key, and move to a new vault if somebody else created the key first."""
         while True:
             self._make_vault()
             self._make_group(step.group, "MainGroup", MAIN)
@@ -275,7 +280,7 @@ class Story:
         self._record.update(**{key: group["key_share_holder_group_id"]})
 
     def _do(self, step: Step) -> None:
-        """Make the step's request unless it was made, and wait until one has succeeded."""
+        """Submit the step's request unless that was already done, and wait until it succeeds."""
         if any(result["step"] == step.name for result in self._record.data["results"]):
             return
         if step.name not in self._record.data.get("requests", {}):
@@ -307,7 +312,7 @@ class Story:
         self._record.update(results=[*self._record.data["results"], result])
 
     def _ask(self, step: Step) -> str:
-        """The id of a new request, or of somebody else's that does the same."""
+        """Submit the step's request and return its ID, or the ID of somebody else's equivalent request."""
         while True:
             try:
                 return step.make()
@@ -326,7 +331,10 @@ class Story:
                 self._follow(newest["tss_request_id"], step)
 
     def _hand_over_anchor(self) -> None:
-        """R6: who joins an existing key first pins its anchor, from a holder and not from the coordinator."""
+        """Pin the vault's trust anchor on the nodes that will join its key.
+
+        The anchor comes from a holder and not from the coordinator (R6).
+        """
         if self._record.data.get("anchor_pinned"):
             return
         anchor = self._nodes[MAIN[0]].export_anchor(self._record.data["vault_id"])
@@ -343,9 +351,10 @@ class Story:
         shutil.rmtree(self._nodes[LOST].folder)
         self._record.update(lost_node=LOST)
 
-    # watching
+    # Methods that wait for requests and check their results.
 
     def _follow(self, request_id: str, step: Step) -> dict[str, Any]:
+        """Print a request's progress until it ends, and return the request."""
         if self._by_hand:
             self._say_where_to_look(request_id, step)
             self._say("  Approve it with each holder's node (see what it is with `show`):")
@@ -393,7 +402,7 @@ class Story:
         self._say(f"    {self._nodes[step.voters[0]].typed('show', request_id)}")
 
     def _check_group(self, group: str, holders: tuple[str, ...]) -> None:
-        """R3: what the coordinator shows is a claim; the nodes' own stores decide."""
+        """Check that each holder's store has the root keys that the coordinator claims (R3)."""
         data, expected = self._record.data, self._claimed()
         path = f"/wallets/mpc/vaults/{data['vault_id']}/key_share_holder_groups/{data[group]}"
         epoch = self._api.get(path)["epoch"]
@@ -410,5 +419,6 @@ class Story:
                 raise StoryFailed("A holder has not stored its share of the key for 30 seconds.")
 
     def _claimed(self) -> dict[str, str]:
+        """Return the vault's root public keys by curve, as the coordinator reports them."""
         vault = self._api.get(f"/wallets/mpc/vaults/{self._record.data['vault_id']}")
         return {entry["curve"]: entry["root_pubkey"] for entry in vault["root_pubkeys"]}

@@ -1,5 +1,4 @@
-"""The demo's wallet: an environment, a user with a token, and a key whose shares lie with the user and the
-service."""
+"""The demo's end-user wallet: an environment, a user with a token, and a key shared by user and service."""
 
 import json
 import shlex
@@ -19,12 +18,12 @@ from quickstart.processes import Processes
 from quickstart.record import Record
 
 USER = "demo-user"
-# Nothing that takes a whole key in or out.
+# The demo allows neither import nor export of private keys.
 OPERATIONS = ("create", "refresh", "reshare", "sign", "sign-digest")
 _PATIENCE_S = 60.0
-# What the site says while the signer starts, after it has waited for it.
+# The coordinator returns this error code after it has waited in vain for the signer to start.
 _AWAY = b"wallet_service_connection_error"
-# Tokens of the demo live for a day, and a person tries things out with one of them.
+# The limit per token is high, because a demo token is valid for a day and is used for many experiments.
 _RULES = """\
 # Written by the quickstart: the site itself signs the tokens of this environment's users. For demos only.
 version = 1
@@ -43,11 +42,11 @@ public_key = \"\"\"
 
 
 class WalletCallFailed(Exception):
-    """A call of the wallets' API was refused."""
+    """A failed request to the wallet API, or a failed run of the client's party."""
 
 
 class DemoWallet(NamedTuple):
-    """A wallet; share_set_id: of the set in use."""
+    """A wallet's ID, its active share set and its address."""
 
     wallet_id: str
     share_set_id: str
@@ -56,7 +55,7 @@ class DemoWallet(NamedTuple):
 
 @dataclass(frozen=True)
 class User:
-    """A user of an environment: its calls, and its device."""
+    """A user of a wallet environment, who sends API requests and has a device with shares."""
 
     base_url: str
     environment_id: str
@@ -64,90 +63,98 @@ class User:
     device: Path
 
     def call(self, path: str, body: dict[str, Any] | None = None, method: str = "POST") -> Any:
-        """The answer of a path under /waas, once the signer is there to give it. Raises WalletCallFailed."""
+        """Send a request to `path` under /waas and return the JSON response.
+
+        The request is retried while the wallet signer is starting. Raises `WalletCallFailed`.
+        """
         headers = {
             "Authorization": f"Bearer {self.token}",
             "Content-Type": "application/json",
-            # The same call again finds the same room.
+            # With this key, a retry gets the same room.
             "X-Idempotency-Key": uuid4().hex,
         }
         url = f"{self.base_url}/sdk/{self.environment_id}/waas/{path}"
         content = b"" if body is None else json.dumps(body).encode()
         deadline = time.monotonic() + _PATIENCE_S
         while True:
-            # A new connection: a server may close an idle one just as it is reused.
+            # Use a new connection, because a server may close an idle one just as it is reused.
             with urllib3.PoolManager(retries=False) as pool:
-                answer = pool.request(method, url, body=content, headers=headers, timeout=30.0)
-            if answer.status < 400:
-                return answer.json() if answer.data else None
-            if _AWAY not in answer.data or time.monotonic() > deadline:
-                raise WalletCallFailed(f"{path}: {answer.status} {answer.data.decode()}")
+                response = pool.request(method, url, body=content, headers=headers, timeout=30.0)
+            if response.status < 400:
+                return response.json() if response.data else None
+            if _AWAY not in response.data or time.monotonic() > deadline:
+                raise WalletCallFailed(f"{path}: {response.status} {response.data.decode()}")
 
     def party(self, *arguments: str) -> tuple[str, ...]:
-        """The argument vector of the client's party on this device, for any working directory."""
-        site = self.base_url.removesuffix("/api/v0")
-        where = ("--state", str(self.device), "--key-file", f"{self.device}.key", "--relay", site)
-        return (*product.command_line("signer"), "wallet-party", *where, *arguments)
+        """Return the arguments that run the client's party on this device from any working directory."""
+        relay_url = self.base_url.removesuffix("/api/v0")
+        options = ("--state", str(self.device), "--key-file", f"{self.device}.key", "--relay", relay_url)
+        return (*product.command_line("signer"), "wallet-party", *options, *arguments)
 
     def run_party(self, *arguments: str) -> Any:
-        """What the client's party prints. Raises WalletCallFailed."""
-        done = subprocess.run(
+        """Run the client's party and return its JSON output. Raises `WalletCallFailed`."""
+        result = subprocess.run(
             self.party(*arguments), capture_output=True, text=True, timeout=120, check=False
         )
-        if done.returncode != 0:
-            raise WalletCallFailed(done.stderr.strip())
-        return json.loads(done.stdout)
+        if result.returncode != 0:
+            raise WalletCallFailed(result.stderr.strip())
+        return json.loads(result.stdout)
 
     def create_wallet(self, chain: str = "EVM", shares: int = 1, **options: Any) -> "DemoWallet":
-        """A wallet with an active share set."""
+        """Create a wallet with `shares` shares on this device, and activate its share set."""
         parties = self.run_party("--new-parties", str(shares))
         room = self.call("create", {"chain": chain, **parties, **options})
         return self.finish(room)
 
     def wallet(self, address: str) -> "DemoWallet":
-        """The wallet as it is now."""
-        known = self.call(f"byWalletAddress/{address}", method="GET")["verifiedCredentials"][0]
-        return DemoWallet(known["id"], known["wallet_properties"]["shareSetId"], address)
+        """Fetch the current state of the wallet with this address."""
+        credential = self.call(f"byWalletAddress/{address}", method="GET")["verifiedCredentials"][0]
+        return DemoWallet(credential["id"], credential["wallet_properties"]["shareSetId"], address)
 
     def finish(self, room: Any) -> "DemoWallet":
-        """Run the client's part in a room, and take the new set into use."""
+        """Run the client's party in `room`, then activate the new share set."""
         address = self.run_party("--room", room["roomId"])["address"]
-        done = self.call(
+        result = self.call(
             f"{room['walletId']}/keyShares/backup/locations",
             {"shareSetId": room["shareSetId"], "locations": []},
         )
-        return DemoWallet(done["walletId"], done["shareSetId"], address)
+        return DemoWallet(result["walletId"], result["shareSetId"], address)
 
 
 class WalletService:
-    """The wallet signer of a site, and its environment."""
+    """The demo's wallet signer and its environment."""
 
     def __init__(self, node: DemoNode, processes: Processes, manage: Callable[..., Any]) -> None:
         self._node, self._processes, self._manage = node, processes, manage
 
     def create(
-        self, site_url: str, setup: Mapping[str, Any], operations: Sequence[str] = OPERATIONS
+        self, coordinator_url: str, setup: Mapping[str, Any], operations: Sequence[str] = OPERATIONS
     ) -> tuple[str, str]:
-        """Make the signer and an environment that the site signs tokens for: (environment id, a token)."""
+        """Create the wallet signer, and an environment whose tokens the coordinator issues.
+
+        Return the environment's ID and a user token.
+        """
         code = setup["codes"]["wallets"]
-        node_id = self._node.create(coordinator=site_url, code=code, service=False, action="ask")
+        node_id = self._node.create(coordinator=coordinator_url, code=code, service=False, action="ask")
         names = ("--organisation", setup["organisation_id"], "--signer", node_id, "--name", "Demo")
-        made = self._manage("wallets", "create-environment", *names, "--test-issuer", "--user", USER)
-        environment_id: str = made["environment_id"]
+        output = self._manage("wallets", "create-environment", *names, "--test-issuer", "--user", USER)
+        environment_id: str = output["environment_id"]
         rules = _RULES.format(
-            environment_id=environment_id, operations=json.dumps(operations), **made["issuer"]
+            environment_id=environment_id, operations=json.dumps(operations), **output["issuer"]
         )
         (self._node.folder / "wallets.toml").write_text(rules)
-        return environment_id, made["token"]
+        return environment_id, output["token"]
 
     def token(self, environment_id: str) -> str:
-        """A new token of the demo's user."""
-        made = self._manage("wallets", "token", "--environment", environment_id, "--user", USER)
-        return str(made["token"])
+        """Return a new token for the demo's user."""
+        output = self._manage("wallets", "token", "--environment", environment_id, "--user", USER)
+        return str(output["token"])
 
-    def start(self, site_url: str) -> None:
-        """Start the signer's process."""
-        self._processes.start("wallet-signer", self._node.command("wallet-signer", "--coordinator", site_url))
+    def start(self, coordinator_url: str) -> None:
+        """Start the wallet signer's process."""
+        self._processes.start(
+            "wallet-signer", self._node.command("wallet-signer", "--coordinator", coordinator_url)
+        )
 
 
 def show(
@@ -155,19 +162,24 @@ def show(
     state: Path,
     setup: Mapping[str, Any],
     record: Record,
-    say: Callable[[str], None],
+    echo: Callable[[str], None],
 ) -> None:
-    """Give a user a wallet, once, and say how to go on with it. Raises NodeError, WalletCallFailed."""
-    site_url, known = f"http://127.0.0.1:{record.data['port']}", record.data.get("waas")
-    if known:
-        environment_id = known["environment_id"]
+    """Start the wallet signer, create the user's wallet on the first run, and save its details in `record`.
+
+    Raises `NodeError` or `WalletCallFailed`.
+    """
+    coordinator_url, saved = f"http://127.0.0.1:{record.data['port']}", record.data.get("waas")
+    if saved:
+        environment_id = saved["environment_id"]
         token = service.token(environment_id)
     else:
-        say("A wallet for a user of an application: one share on the user's device, one with the service ...")
-        environment_id, token = service.create(site_url, setup)
-    service.start(site_url)
-    user = User(f"{site_url}/api/v0", environment_id, token, state / "device")
-    wallet = user.wallet(known["address"]) if known else user.create_wallet()
+        echo(
+            "A wallet for a user of an application: one share on the user's device, one with the service ..."
+        )
+        environment_id, token = service.create(coordinator_url, setup)
+    service.start(coordinator_url)
+    user = User(f"{coordinator_url}/api/v0", environment_id, token, state / "device")
+    wallet = user.wallet(saved["address"]) if saved else user.create_wallet()
     record.update(
         waas={
             "base_url": user.base_url,
@@ -180,7 +192,7 @@ def show(
 
 
 def how_to_refresh(record: Record) -> list[str]:
-    """The commands that give the demo's wallet new shares."""
+    """Return the shell commands that refresh the shares of the demo's wallet."""
     waas = record.data["waas"]
 
     def curl(path: str, body: dict[str, Any]) -> str:

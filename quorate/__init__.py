@@ -1,9 +1,10 @@
-"""The command `quorate`, and what puts the project's folders on Python's path."""
+"""The `quorate` command. Importing this package also adds the project's folders to Python's path."""
 
 import sys
 from pathlib import Path
 
-# A package has them below it (pyproject.toml); in a checkout they stand beside it, and are on the path.
+# An installed package has the folders in `tree` (see pyproject.toml). In a checkout they are already on the
+# path.
 _TREE = Path(__file__).resolve().parent / "tree"
 if _TREE.is_dir():
     sys.path.insert(0, str(_TREE))

@@ -1,4 +1,4 @@
-"""python -m quorate: the same as the command `quorate`."""
+"""Entry point for `python -m quorate`, which is the same as the `quorate` command."""
 
 from quorate.cli import main
 

@@ -1,6 +1,6 @@
-"""The command `quorate`: every program of a site, each in the process that was started.
+"""The `quorate` command, whose subcommands run each of Quorate's programs in the current process.
 
-What a program does not need is not imported: a node's command shall not wait for Django.
+Subcommands import only what they need, so that a node's command does not wait for Django to load.
 """
 
 import os
@@ -13,7 +13,7 @@ import click
 
 import product
 
-# Everything after the options of ours belongs to the program that is started.
+# All arguments after our own options are passed to the program that is started.
 _PASS_ON: dict[str, Any] = {"ignore_unknown_options": True, "allow_interspersed_args": False}
 _PASS_ALL_ON: dict[str, Any] = _PASS_ON | {"help_option_names": []}
 
@@ -39,17 +39,17 @@ _own_environment = click.option(
 )
 @click.version_option(product.VERSION, prog_name="quorate")
 def main() -> None:
-    """Quorate: approvals and ceremonies for keys whose shares lie with several holders."""
+    """Quorate: threshold signatures with approvals, for keys shared among several holders."""
 
 
 @main.command(context_settings=_PASS_ALL_ON)
 @_rest
 def quickstart(rest: tuple[str, ...]) -> None:
-    """A whole Quorate on this machine, to look at."""
+    """Run a complete Quorate demo on this machine."""
     from quickstart.__main__ import main as run
 
     if product.PACKAGE:
-        # Its many processes begin in many ways, and all of them look there.
+        # The demo starts its processes in several ways, and all of them honour PYTHONPATH.
         paths = (str(product.ROOT), os.environ.get("PYTHONPATH"))
         os.environ["PYTHONPATH"] = os.pathsep.join(path for path in paths if path)
     sys.argv = [product.command("quickstart"), *rest]
@@ -59,7 +59,7 @@ def quickstart(rest: tuple[str, ...]) -> None:
 @main.command(context_settings=_PASS_ALL_ON)
 @_rest
 def setup(rest: tuple[str, ...]) -> None:
-    """Make a production site; safe to run again."""
+    """Install a production coordinator (safe to run again)."""
     sys.exit(import_module("installation.__main__").main(list(rest)))
 
 
@@ -70,9 +70,12 @@ def setup(rest: tuple[str, ...]) -> None:
 @click.option("--workers", default=2, show_default=True, type=click.IntRange(1), help="Processes.")
 @_rest
 def web(file: Path | None, host: str, port: int, workers: int, rest: tuple[str, ...]) -> None:
-    """Serve API, pages and nodes. Other options are uvicorn's."""
+    """Serve the API, the dashboard and the node API.
+
+    Other options are passed to uvicorn.
+    """
     _load_site(file)
-    # A long poll is open for up to 25 seconds: without a bound a stop would wait for all of them.
+    # A long poll stays open for up to 25 seconds. Without a limit, shutdown would wait for all of them.
     fixed = ("--workers", str(workers), "--timeout-graceful-shutdown", "30")
     _serve("--host", host, "--port", str(port), *fixed, *rest)
 
@@ -81,7 +84,10 @@ def web(file: Path | None, host: str, port: int, workers: int, rest: tuple[str, 
 @_environment
 @_rest
 def worker(file: Path | None, rest: tuple[str, ...]) -> None:
-    """Run ceremonies, webhooks, letters. Other options are those of `celery worker`."""
+    """Run ceremonies, and send webhooks and e-mails.
+
+    Other options are passed to `celery worker`.
+    """
     _load_site(file)
     _celery("worker", "--queues", "coordinator", "--loglevel", "INFO", *rest)
 
@@ -90,7 +96,10 @@ def worker(file: Path | None, rest: tuple[str, ...]) -> None:
 @_environment
 @_rest
 def beat(file: Path | None, rest: tuple[str, ...]) -> None:
-    """Ring for what is due; one for each site. Other options are those of `celery beat`."""
+    """Run the scheduler for periodic tasks.
+
+    Run one per coordinator. Other options are passed to `celery beat`.
+    """
     _load_site(file)
     _celery("beat", "--loglevel", "INFO", *rest)
 
@@ -99,7 +108,7 @@ def beat(file: Path | None, rest: tuple[str, ...]) -> None:
 @_environment
 @_rest
 def manage(file: Path | None, rest: tuple[str, ...]) -> None:
-    """Django's commands: migrate, create_key, ..."""
+    """Run a Django command: migrate, create_key and others."""
     _load_site(file)
     from config.command_line import main as run
 
@@ -110,7 +119,10 @@ def manage(file: Path | None, rest: tuple[str, ...]) -> None:
 @_own_environment
 @_rest
 def relay(file: Path | None, rest: tuple[str, ...]) -> None:
-    """Rooms where nodes meet without a site. Other options are uvicorn's."""
+    """Run a relay where nodes meet without a coordinator.
+
+    Other options are passed to uvicorn.
+    """
     os.environ["DJANGO_SETTINGS_MODULE"] = "config.settings.relay"
     _load(file)
     from config.command_line import main as run
@@ -123,7 +135,10 @@ def relay(file: Path | None, rest: tuple[str, ...]) -> None:
 @_own_environment
 @_rest
 def service_signer(file: Path | None, rest: tuple[str, ...]) -> None:
-    """`signer run` for the service's own node, by SERVICE_SIGNER_*. Other options are passed over."""
+    """Run the service's own signer node.
+
+    This is `signer run`, configured by the SERVICE_SIGNER_* variables. Other options are ignored.
+    """
     os.environ["DJANGO_SETTINGS_MODULE"] = "config.settings.service_signer"
     _load(file)
     import_module("quorate.service_signer").run()
@@ -132,7 +147,7 @@ def service_signer(file: Path | None, rest: tuple[str, ...]) -> None:
 @main.command(context_settings=_PASS_ALL_ON)
 @_rest
 def signer(rest: tuple[str, ...]) -> None:
-    """A holder's node, and its commands."""
+    """Run a command of a holder's signer node."""
     from signers.cli import main as run
 
     run(rest, prog_name=product.command("signer"))
@@ -141,7 +156,7 @@ def signer(rest: tuple[str, ...]) -> None:
 def _serve(*arguments: str) -> None:
     import uvicorn
 
-    # Python's path has the working directory too, where another `config` may lie.
+    # Python's path also includes the working directory, which may contain another `config` package.
     fixed = ("--app-dir", str(product.ROOT), "--no-access-log")
     keep_alive = (
         "--timeout-keep-alive",
@@ -157,6 +172,7 @@ def _celery(*arguments: str) -> None:
 
 
 def _load_site(file: Path | None) -> None:
+    """Load the coordinator's settings from `file`, $QUORATE_ENV_FILE or the default environment file."""
     from installation.environment_file import DEFAULT
 
     if file is None and (named := os.environ.get("QUORATE_ENV_FILE")):
@@ -168,8 +184,9 @@ def _load_site(file: Path | None) -> None:
 
 
 def _load(file: Path | None) -> None:
-    """Complete the environment from the file, and read the settings once: what is wrong in them ends here, in
-    one line, and not in every child that is started.
+    """Add the variables in `file` that are not set yet to the environment, and import the settings.
+
+    Invalid settings then cause a single one-line error here, instead of one in every child process.
     """
     from django.core.exceptions import ImproperlyConfigured
 

@@ -1,4 +1,4 @@
-"""The service's own node: `signer run --database` by the variables of config.settings.service_signer."""
+"""The service signer's process: `signer run --database`, configured by `config.settings.service_signer`."""
 
 import sys
 import time
@@ -11,12 +11,16 @@ from config.settings import service_signer as settings
 from signers.cli import main as signer
 from signers.operate import Stopped, stopping
 
-# A key's program may be a KMS, which counts calls.
+# The pause between attempts is long, because the key command may call a KMS that counts requests.
 _AGAIN_S = 10
 
 
 def run() -> None:
-    """Be the node until stopped; wait while its database is away, or another process is the node."""
+    """Run the node until it is stopped.
+
+    It is restarted after an error, for example while its database is unavailable or another process runs the
+    node.
+    """
     key = ("--key-file", settings.SERVICE_SIGNER_KEY_FILE)
     if settings.SERVICE_SIGNER_KEY_COMMAND:
         key = ("--key-command", settings.SERVICE_SIGNER_KEY_COMMAND)
@@ -30,6 +34,7 @@ def run() -> None:
 
 
 def _fails(*arguments: str) -> bool:
+    """Run a `signer` command in this process, and return whether it exited with an error."""
     try:
         signer(arguments, prog_name="signer")
     except SystemExit as end:
@@ -39,10 +44,10 @@ def _fails(*arguments: str) -> bool:
 
 @signals.celeryd_init.connect
 def _instead_of_a_worker(**_: Any) -> None:
-    """0.1.0 starts it as `celery -A config worker`."""
+    """Run the node in place of a Celery worker, since 0.1.0 starts it as `celery -A config worker`."""
     try:
         run()
     except Exception:  # noqa: BLE001
-        # Celery would log it and go on, as a worker that nobody calls.
+        # Celery would log the exception and continue as a worker that never gets a task.
         sys.exit(traceback.format_exc())
     sys.exit()

@@ -1,6 +1,6 @@
-# Alerts for Prometheus: name this file under rule_files, and scrape /metrics of one web process as the job
+# Alert rules for Prometheus. List this file under rule_files, and scrape /metrics of one web process as the job
 # "quorate".
-# What each figure means: its HELP line in /metrics. What to do: docs/failures.md.
+# The HELP lines in /metrics explain each metric, and docs/failures.md explains what to do.
 groups:
   - name: quorate
     rules:

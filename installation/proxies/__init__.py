@@ -1,4 +1,4 @@
-"""Files for the HTTPS proxy in front of a site: examples, and the same filled in."""
+"""Configuration templates for the HTTPS reverse proxy (Caddy or nginx) in front of the coordinator."""
 
 import re
 from pathlib import Path
@@ -8,41 +8,47 @@ from installation.environment_file import write
 from installation.errors import SetupError
 
 NAMES = ("Caddyfile", "nginx.conf")
-# What Caddy's service reads on Debian.
+# The file that the Caddy service reads on Debian.
 SERVED = Path("/etc/caddy/Caddyfile")
 _HERE = Path(__file__).parent
-# Debian's own, without its comments.
+# Debian's default Caddyfile, without its comments.
 _EXAMPLE = ":80 { root * /usr/share/caddy file_server }"
 
 
-def check_served(served: Path, ours: Path) -> None:
-    """Whether Caddy may read `ours` instead of what stands in `served`. Raises SetupError."""
+def check_served(served: Path, generated: Path) -> None:
+    """Check that the Caddyfile `served` can be replaced by a link to `generated`.
+
+    Raises SetupError if Caddy is not installed, or if the file configures other websites.
+    """
     if not served.parent.is_dir():
         raise SetupError(f"{served.parent} is not there: install Caddy (package caddy), or omit --caddy")
-    if served.resolve() == ours.resolve() or not served.exists():
+    if served.resolve() == generated.resolve() or not served.exists():
         return
-    left = " ".join(re.sub(r"^\s*#.*$", "", served.read_text(), flags=re.MULTILINE).split())
-    if left not in ("", _EXAMPLE):
+    directives = " ".join(re.sub(r"^\s*#.*$", "", served.read_text(), flags=re.MULTILINE).split())
+    if directives not in ("", _EXAMPLE):
         raise SetupError(
-            f"{served} serves other sites already: omit --caddy, then add to it what {ours} will hold"
+            f"{served} serves other sites already: omit --caddy, then add to it what {generated} will hold"
         )
 
 
-def serve(served: Path, ours: Path) -> None:
-    """Have Caddy read `ours` from now on."""
+def serve(served: Path, generated: Path) -> None:
+    """Replace the Caddyfile `served` with a symbolic link to `generated`."""
     served.unlink(missing_ok=True)
-    served.symlink_to(ours)
+    served.symlink_to(generated)
 
 
 def write_all(folder: Path, url: str, port: int) -> None:
-    """Write those that are not there. url: the site's; port: of its web process."""
+    """Write the proxy configurations that are missing in `folder`.
+
+    `url` is the coordinator's public URL, and `port` is the port of its web process.
+    """
     for name in NAMES:
         if not (folder / name).exists():
             write(folder / name, filled_in(name, url, port), mode=0o644)
 
 
 def filled_in(name: str, url: str, port: int) -> str:
-    """An example with the site's own address."""
+    """Return the template `name` with the coordinator's URL and port filled in."""
     parts = urlsplit(url)
     text = (_HERE / name).read_text().replace("127.0.0.1:8000", f"127.0.0.1:{port}")
     if name == "Caddyfile":

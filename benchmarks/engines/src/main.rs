@@ -1,7 +1,7 @@
 //! Signs one message after another with two signers of a 2 of 3 key: engines ecdsa|bip340|ed25519 SECONDS
 //!
-//! What the signers send each other is written as bytes and read again. Each ends with the signature, which its
-//! library has verified. Prints one line of JSON; the making of the key is not timed.
+//! Messages between the signers are serialized and parsed again. Each signer ends with a signature that its library
+//! has verified. Prints one line of JSON. Key generation is not timed.
 
 use std::time::{Duration, Instant};
 
@@ -57,13 +57,13 @@ fn version(library: &str) -> &'static str {
         .expect("the library is in Cargo.lock")
 }
 
-/// The message as the other signer reads it.
+/// Return the message as the other signer receives it, after serializing and parsing it.
 fn sent<T: Serialize + DeserializeOwned>(message: &T) -> T {
     let bytes = postcard::to_allocvec(message).expect("a message can be written");
     postcard::from_bytes(&bytes).expect("a message can be read")
 }
 
-/// What each of two signers has when they have told each other, in the order of the senders.
+/// Return the messages that each of the two signers has after an exchange, in the order of the senders.
 fn exchanged<T: Serialize + DeserializeOwned>([first, second]: [T; 2]) -> [[T; 2]; 2] {
     let (to_first, to_second) = (sent(&second), sent(&first));
     [[first, to_first], [to_second, second]]
