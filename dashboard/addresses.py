@@ -9,9 +9,10 @@ from dashboard.fingerprints import qr
 from mpc.xpub import HARDENED
 from vaults.models import Vault
 from vaults.representation import addresses
-from wire.address_list import KINDS, Wanted
-from wire.batch import ECDSA, ED25519, ED25519_COBO
+from wire.address_list import Wanted
+from wire.address_types import KINDS
 from wire.descriptors import for_electrum
+from wire.schemes import ECDSA, ED25519, ED25519_COBO
 
 COUNT = 5
 # The chains and address types that the page offers. The API supports more.

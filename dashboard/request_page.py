@@ -33,7 +33,8 @@ from vaults.models import ApiKey
 from wire.canonical import CanonicalError
 from wire.electorate import SOURCE
 from wire.fields import WireError
-from wire.meaning import Meaning, MemberChange
+from wire.meaning import Meaning
+from wire.summaries.changes import MemberChange
 
 _EXPIRY = {
     State.AWAITING_APPROVAL: "Then it expires: nothing happens, and a new request is needed.",

@@ -8,7 +8,9 @@ from tss.models import OPEN_STATES, RequestType, ShareSet, TssRequest
 from vaults.models import GroupType
 from wire import meaning as words
 from wire.fields import WireError
-from wire.meaning import Context, Documents, Meaning, Quorum
+from wire.meaning import Meaning
+from wire.summaries import headlines
+from wire.summaries.documents import Context, ParsedDocuments, Quorum
 
 
 def sentence_of(request: TssRequest) -> str:
@@ -16,7 +18,7 @@ def sentence_of(request: TssRequest) -> str:
 
     Raises CanonicalError or WireError if the stored documents are corrupt.
     """
-    return words.sentence(documents_of(request))
+    return headlines.sentence(documents_of(request))
 
 
 def meaning(request: TssRequest) -> Meaning:
@@ -28,7 +30,7 @@ def meaning(request: TssRequest) -> Meaning:
     return words.meaning(replace(documents, context=_context(request, documents)))
 
 
-def _context(request: TssRequest, documents: Documents) -> Context:
+def _context(request: TssRequest, documents: ParsedDocuments) -> Context:
     """Return the facts for a summary that are not in the documents.
 
     These are whether a policy change would lift a freeze, and the quorum of the Main group that a recovery
@@ -50,12 +52,12 @@ def _context(request: TssRequest, documents: Documents) -> Context:
     return Context(old_main=Quorum(roster.threshold, roster.participants) if roster else None)
 
 
-def documents_of(request: TssRequest) -> Documents:
+def documents_of(request: TssRequest) -> ParsedDocuments:
     """Parse the request's intent, manifests and policies, and check that they belong together.
 
     Raises CanonicalError or WireError.
     """
-    documents = Documents(
+    documents = ParsedDocuments(
         intent_of(request.intent),
         manifest_of(request.manifest),
         manifest_of(request.source_manifest) if request.source_manifest else None,

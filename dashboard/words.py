@@ -11,7 +11,7 @@ from wire.canonical import CanonicalError
 from wire.effects.effect import NETWORK, Pay, Text
 from wire.effects.words import is_clear
 from wire.fields import WireError
-from wire.meaning import short
+from wire.summaries.documents import short
 
 _TYPES = {
     RequestType.KEY_GEN: "Make the key",

@@ -14,7 +14,7 @@ from desk.signing import Signed, sign
 from desk.vaults import vault_desk
 from tss.ceremonies.signatures import unfinished
 from tss.models import TssRequest
-from wire.batch import PSBT, Batch, Payload
+from wire.batch import MAX_MESSAGE_BYTES, PSBT, Batch, Payload
 from wire.bitcoin.saved import read_saved
 from wire.effects.effect import Unreadable
 
@@ -45,7 +45,7 @@ class Built(Signed):
         if not self.cleaned_data["data"]:
             raise forms.ValidationError("Choose a file, or paste its text.")
         try:
-            return read_saved(self.cleaned_data["data"].encode())
+            return read_saved(self.cleaned_data["data"].encode(), MAX_MESSAGE_BYTES)
         except Unreadable as error:
             raise forms.ValidationError(f"This is {error}.") from None
 

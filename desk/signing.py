@@ -22,14 +22,16 @@ from tss.services import create_request
 from vaults import policies
 from vaults.models import GroupType, Vault
 from vaults.representation import addresses
-from wire.address_list import KINDS, Wanted
+from wire.address_list import Wanted
+from wire.address_types import KINDS
 from wire.addresses import evm_address
-from wire.batch import ECDSA, ED25519, Batch, BatchItem
+from wire.batch import Batch, BatchItem
 from wire.book import Book, Token
 from wire.chains import evm_text
 from wire.effects import chains
 from wire.effects.effect import Unreadable
 from wire.effects.ethereum import Transaction
+from wire.schemes import ECDSA, ED25519
 
 _EVM, _SOLANA = KINDS["eth"][ECDSA], KINDS["sol"][ED25519]
 # The number of the vault's addresses that are offered as senders.

@@ -24,7 +24,8 @@ from tss.services import create_request, retry_request
 from vaults.api import denials
 from vaults.errors import ServiceError
 from wire import lasting
-from wire.batch import ECDSA, EVM, Batch, Payload
+from wire.batch import EVM, Batch, Payload
+from wire.schemes import ECDSA
 from wire.slots import payments
 
 _AGAIN = "then run the same command again; it pays once."

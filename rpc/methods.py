@@ -11,8 +11,9 @@ from rpc.chain import Chain
 from rpc.errors import INVALID_PARAMS, NO_METHOD, RpcError
 from rpc.models import Asked
 from wire.address_list import DEFAULT_COUNT
-from wire.batch import ECDSA, EVM_TYPED, RAW, Batch, Payload
+from wire.batch import EVM_TYPED, RAW, Batch, Payload
 from wire.chains import evm_text
+from wire.schemes import ECDSA
 
 # None of them changes anything, or tells of the node itself.
 _PASSED_ON = frozenset({

@@ -24,8 +24,9 @@ from tss.ceremonies import signatures
 from vaults.representation import addresses
 from vaults.responses import DerivedAddress
 from wire.address_list import Wanted
-from wire.batch import ED25519, RAW, Batch, Payload
+from wire.batch import RAW, Batch, Payload
 from wire.fields import WireError
+from wire.schemes import ED25519
 
 logger = logging.getLogger("quorate.rpc")
 

@@ -10,7 +10,7 @@ from typing import Annotated, Any, Generic, NotRequired, TypedDict, TypeVar
 from msgspec import Meta
 
 from vaults import models
-from wire.address_list import KINDS
+from wire.address_types import KINDS
 
 T = TypeVar("T")
 

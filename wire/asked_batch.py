@@ -12,7 +12,7 @@ from mpc.errors import InvalidParameters
 from mpc.message_hash import MESSAGE_HASHES
 from mpc.signing import MAX_ITEMS, MAX_STEPS, MAX_TWEAKS, Tweak
 from mpc.xpub import ExtendedPublicKey, parse_path
-from wire.batch import ECDSA, EVM_TYPED, KINDS, PROTOCOLS, PSBT, Batch, BatchItem, Payload
+from wire.batch import EVM_TYPED, KINDS, MAX_MESSAGE_BYTES, PROTOCOLS, PSBT, Batch, BatchItem, Payload
 from wire.bitcoin.asking import scheme_for, with_paths
 from wire.bitcoin.saved import read_saved
 from wire.canonical import Json
@@ -22,6 +22,7 @@ from wire.given import GivenFields, MissingField
 from wire.intent import ExpectedKey
 from wire.payloads import completed
 from wire.record import Form, HexHash, Record, several, text
+from wire.schemes import ECDSA
 
 # The longest step, "/2147483647", has 11 characters.
 _MAX_PATH = 11 * (MAX_STEPS + 1)
@@ -82,7 +83,7 @@ class _Payload(Record):
         data = self.data.removeprefix("0x")
         if self.kind == PSBT:
             try:
-                data = read_saved(data.encode()).hex()
+                data = read_saved(data.encode(), MAX_MESSAGE_BYTES).hex()
             except Unreadable as error:
                 raise WireError(f"{path}.data", str(error)) from None
         elif self.kind == EVM_TYPED and data.lstrip().startswith("{"):

@@ -22,10 +22,8 @@ from mpc.xpub import HARDENED
 from wire.fields import Fields, WireError
 from wire.opaque import opaque
 from wire.record import Form, Record, data, integers, several, text
+from wire.schemes import BIP340, ECDSA, ED25519, ED25519_COBO
 
-ECDSA, BIP340, ED25519 = "ecdsa", "bip340", "ed25519"
-# Ed25519 with the rule by which Cobo's wallets derive child keys (`mpc.xpub`).
-ED25519_COBO = "ed25519-cobo"
 PROTOCOLS = {
     ECDSA: SIGN_ECDSA,
     BIP340: SIGN_BIP340,

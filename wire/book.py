@@ -5,15 +5,15 @@ The address book is part of the vault's policy, so the Main group approves every
 
 import re
 import unicodedata
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Annotated
 
-from mpc.base58 import b58decode, b58decode_check
-from mpc.bech32 import is_bech32, is_segwit_address
-from mpc.errors import EncodingError
-from wire.addresses import MAIN, REGTEST, TEST, Bitcoin, evm_address
+from mpc.bech32 import is_bech32
+from wire.address_validation import ADDRESS_VALIDATORS
+from wire.addresses import evm_address
+from wire.amounts import MAX_DECIMALS
 from wire.effects import chains
 from wire.effects.effect import Asset
 from wire.effects.token_account import ACCOUNT, is_account_of
@@ -22,8 +22,6 @@ from wire.record import Form, Record, identifier, integer, several
 from wire.scripts import is_visible, scripts
 
 MAX_ENTRIES = 100
-# No token has more decimals than this. Sums use it as their common precision, so they stay exact.
-MAX_DECIMALS = 36
 _MAX_NAME = 40
 # The words of a name are too short to be mistaken for an address.
 _MAX_WORD = 20
@@ -61,11 +59,15 @@ def _name(fields: Fields, name: str) -> str:
 
 def _chain(fields: Fields, name: str) -> str:
     chain = fields.text(name, max_length=64)
-    if chain not in _OTHERS and not _LIKE_ETHEREUM.fullmatch(chain) and not _OF_COSMOS.fullmatch(chain):
+    if (
+        chain not in ADDRESS_VALIDATORS
+        and not _LIKE_ETHEREUM.fullmatch(chain)
+        and not _OF_COSMOS.fullmatch(chain)
+    ):
         canonical = chains.written(chain)
         if canonical != chain:
             raise WireError(fields.path(name), f'must be "{canonical}"')
-        others = f'{", ".join(_OTHERS)} or "cosmoshub-4 (Cosmos)"'
+        others = f'{", ".join(ADDRESS_VALIDATORS)} or "cosmoshub-4 (Cosmos)"'
         raise WireError(fields.path(name), f'must be "chain 1" (by its id), {others}')
     return chain
 
@@ -82,8 +84,8 @@ def _check_address(address: str, chain: str, path: str) -> None:
 
     An address in another spelling would never match a decoded transaction.
     """
-    if chain in _OTHERS:
-        if not _OTHERS[chain](address):
+    if chain in ADDRESS_VALIDATORS:
+        if not ADDRESS_VALIDATORS[chain](address):
             raise WireError(path, f"is no address of {chain}: copy it again")
     elif _OF_COSMOS.fullmatch(chain):
         if not is_bech32(address):
@@ -96,40 +98,6 @@ def _check_address(address: str, chain: str, path: str) -> None:
         raise WireError(path, f"has not the checksum of EIP-55: {hint}")
 
 
-def _is_solana(address: str) -> bool:
-    try:
-        return len(b58decode(address)) == 32
-    except EncodingError:
-        return False
-
-
-def _is_tron(address: str) -> bool:
-    try:
-        payload = b58decode_check(address)
-    except EncodingError:
-        return False
-    return len(payload) == 21 and payload.startswith(b"\x41")
-
-
-def _is_bitcoin(*networks: Bitcoin) -> Callable[[str], bool]:
-    versions = {version for each in networks for version in (each.key_hash, each.script_hash)}
-
-    def check(address: str) -> bool:
-        try:
-            payload = b58decode_check(address)
-        except EncodingError:
-            return any(is_segwit_address(address, each.segwit) for each in networks)
-        return len(payload) == 21 and payload[:1] in versions
-
-    return check
-
-
-_OTHERS: Mapping[str, Callable[[str], bool]] = {
-    "Bitcoin": _is_bitcoin(MAIN),
-    "Bitcoin's test networks": _is_bitcoin(TEST, REGTEST),
-    "Solana": _is_solana,
-    "Tron": _is_tron,
-}
 _Chain = Annotated[str, Form(_chain)]
 
 
@@ -160,7 +128,7 @@ class Token(Record):
 
     def check(self, fields: Fields) -> None:
         if not self.contract:
-            if self.chain in _OTHERS or chains.symbol(self.chain):
+            if self.chain in ADDRESS_VALIDATORS or chains.symbol(self.chain):
                 raise WireError(
                     fields.path("contract"), "is missing: the chain's own coin has its name already"
                 )

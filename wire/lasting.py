@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator
 
-from wire.batch import ED25519, ED25519_COBO, Batch
+from wire.batch import Batch
 from wire.effects import reader, solana
+from wire.schemes import ED25519, ED25519_COBO
 
 LAPSES = (
     "It names a recent blockhash, which Solana forgets after about a minute: it will have lapsed by the time"

@@ -13,28 +13,14 @@ from mpc.message_hash import NO_HASH
 from mpc.signing import Signature
 from mpc.xpub import ExtendedPublicKey
 from wire.addresses import ethereum
-from wire.batch import (
-    BIP340,
-    ECDSA,
-    ED25519,
-    ED25519_COBO,
-    EVM,
-    EVM_TYPED,
-    HIDDEN,
-    PROTOCOLS,
-    PSBT,
-    RAW,
-    SOLANA,
-    Batch,
-    BatchItem,
-    Payload,
-)
+from wire.batch import EVM, EVM_TYPED, HIDDEN, PROTOCOLS, PSBT, RAW, SOLANA, Batch, BatchItem, Payload
 from wire.bitcoin.spend import Spend
 from wire.effects import authorizations, reader
 from wire.effects.effect import Effect, Text, Unreadable
 from wire.effects.finished import finished
 from wire.effects.typed_data import TypedData
 from wire.fields import WireError
+from wire.schemes import BIP340, ECDSA, ED25519, ED25519_COBO
 
 _KECCAK = "keccak256"
 
@@ -135,6 +121,14 @@ class TypedMessage:
         return finished(ECDSA, _KECCAK, self.read.signed, *signatures)
 
 
+class DecodedPsbt(Spend):
+    """A decoded PSBT whose signature hashes are available as batch items."""
+
+    @cached_property
+    def items(self) -> tuple[BatchItem, ...]:
+        return tuple(BatchItem(item.message, item.path, item.tweaks) for item in self.signing_items)
+
+
 _Read = Callable[[Payload, Batch, ExtendedPublicKey], Reading]
 
 
@@ -168,7 +162,7 @@ def _typed(payload: Payload, batch: Batch, root: ExtendedPublicKey) -> Reading:
 def _psbt(payload: Payload, batch: Batch, root: ExtendedPublicKey) -> Reading:
     if payload.path:
         raise Unreadable("a PSBT, which says itself where its keys are: leave out the path")
-    return Spend.read(payload.data, root, batch.scheme)
+    return DecodedPsbt.read(payload.data, root, batch.scheme)
 
 
 _KINDS: Mapping[str, _Kind] = {

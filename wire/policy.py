@@ -6,13 +6,14 @@ from functools import cached_property
 from typing import Annotated
 
 from mpc.encoding import tagged_hash
-from wire.amounts import Amounts, amounts, total, within
+from wire.amounts import Amounts, within
 from wire.book import EMPTY, Book
 from wire.effects.effect import Effect
 from wire.fields import Fields, WireError
 from wire.intent import EXPORT, MAX_LIFETIME_MS, POLICY_CHANGE, TYPES
 from wire.manifest import MAX_PARTICIPANTS
 from wire.record import Form, Id, OptionalHash, Record, integer, one, several
+from wire.spending import amounts, total
 
 # The possible creators of a request: members by their role, and service accounts ("robot"), whose API keys
 # belong to no member.

@@ -14,7 +14,7 @@ from signers import private_keys
 from signers.api.errors import bad_params
 from signers.errors import NodeError
 from signers.private_keys import SCALAR
-from wire import batch
+from wire import batch, schemes
 
 
 @dataclass(frozen=True)
@@ -53,9 +53,9 @@ class Scheme:
 
 
 ECDSA, ED25519, BIP340 = (
-    Scheme(batch.ECDSA, "Ecdsa"),
-    Scheme(batch.ED25519, "Ed25519"),
-    Scheme(batch.BIP340, "BIP340"),
+    Scheme(schemes.ECDSA, "Ecdsa"),
+    Scheme(schemes.ED25519, "Ed25519"),
+    Scheme(schemes.BIP340, "BIP340"),
 )
 SCHEMES = (ECDSA, ED25519, BIP340)
 

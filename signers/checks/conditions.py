@@ -10,9 +10,10 @@ from mpc.errors import InvalidParameters
 from mpc.message_hash import MESSAGE_HASHES
 from mpc.xpub import parse_path, path_text
 from signers.checks.toml_file import MAX_FILE_BYTES, Table, texts
-from wire.batch import ECDSA, PROTOCOLS, Batch, BatchItem
+from wire.batch import PROTOCOLS, Batch, BatchItem
 from wire.fields import Fields, WireError
 from wire.record import Form
+from wire.schemes import ECDSA
 
 
 def _paths(fields: Fields, name: str) -> tuple[tuple[int, ...], ...]:

@@ -1,12 +1,12 @@
-"""What this node's store adds to the description of a request (wire.meaning.Context)."""
+"""What this node's store adds to the description of a request (wire.summaries.documents.Context)."""
 
 from signers.coordinator.answers import Documents
 from signers.store.store import Store
-from wire import meaning
 from wire.intent import POLICY_CHANGE, RECOVERY, ROLE_CHANGE, Intent
 from wire.manifest import Manifest
-from wire.meaning import Context, Quorum
 from wire.policy import VaultPolicy
+from wire.summaries.changes import changes
+from wire.summaries.documents import Context, ParsedDocuments, Quorum
 
 
 def weakens_protection(store: Store, intent: Intent, documents: Documents) -> bool:
@@ -14,13 +14,13 @@ def weakens_protection(store: Store, intent: Intent, documents: Documents) -> bo
     # A Sign changes nothing, and is frequent.
     if intent.sign is not None:
         return False
-    return any(each.alarm for each in meaning.changes(parsed(documents, context_of(store, intent))))
+    return any(each.alarm for each in changes(parsed(documents, context_of(store, intent))))
 
 
-def parsed(documents: Documents, context: Context) -> meaning.Documents:
+def parsed(documents: Documents, context: Context) -> ParsedDocuments:
     """Parse the texts of a request. Raises CanonicalError, and WireError also if the intent names others."""
     source, new_policy = documents.source_manifest, documents.new_policy
-    found = meaning.Documents(
+    found = ParsedDocuments(
         Intent.parse(documents.intent.encode()),
         Manifest.parse(documents.manifest.encode()),
         Manifest.parse(source.encode()) if source else None,

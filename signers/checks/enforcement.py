@@ -12,8 +12,8 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from wire.manifest import Manifest
-from wire.meaning import short
 from wire.policy_statement import PolicyStatement
+from wire.summaries.documents import short
 
 
 class KnownSet(NamedTuple):

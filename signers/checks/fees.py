@@ -5,10 +5,11 @@ A fee goes to whoever builds the block, who can be the attacker, so a list of re
 
 from collections.abc import Iterable, Mapping
 
-from wire.amounts import Amounts, amounts, total
+from wire.amounts import Amounts
 from wire.book import Book
 from wire.effects.effect import NETWORK, Effect, Pay
 from wire.fields import Fields
+from wire.spending import amounts, total
 
 # Wallets offer up to three times the base fee. At a base fee of 50 gwei, 0.03 ETH then buys almost 200,000
 # gas, which is three times a usual token transfer. docs/holder.md lists these values.

@@ -17,7 +17,7 @@ from signers.checks.requesters import Requester, api_keys
 from signers.checks.toml_file import Table, texts
 from signers.errors import Refusal, utc
 from signers.store.payments import DAY_MS, Payment
-from wire.amounts import Amounts, amounts, spoken, total, within
+from wire.amounts import Amounts, spoken, within
 from wire.book import EMPTY, Book, Payee
 from wire.effects.effect import NETWORK, UNLIMITED, Allow, Effect, OwnerChange, Pay, Text
 from wire.effects.words import is_clear
@@ -25,6 +25,7 @@ from wire.fields import Fields, WireError
 from wire.intent import Intent
 from wire.record import Form
 from wire.slots import slots_of
+from wire.spending import amounts, total
 
 ANYBODY = "*"
 # The code of a refusal that ends by itself.

@@ -9,7 +9,8 @@ from signers.confirm.html import Forms, Response, page, page_changed, safe, sect
 from signers.errors import NodeError, utc
 from signers.vault import governance
 from signers.vault.node import Node
-from wire.address_list import KINDS, Wanted, address_list
+from wire.address_list import Wanted, address_list
+from wire.address_types import KINDS
 from wire.anchor import Anchor
 from wire.fields import WireError
 

@@ -21,10 +21,12 @@ from wire.electorate import SOURCE, votes
 from wire.intent import Intent
 from wire.introduction import Introduction
 from wire.manifest import Manifest
-from wire.meaning import JOINS, LEAVES, Context, Meaning
+from wire.meaning import Meaning
 from wire.payloads import Reading
 from wire.policy import VaultPolicy
 from wire.scripts import scripts
+from wire.summaries.changes import JOINS, LEAVES
+from wire.summaries.documents import Context
 
 # Of a message on the screen; a batch may have 64.
 _MAX_LINES = 60

@@ -8,7 +8,9 @@ from signers.errors import plain
 from signers.vault.describe import ShownRequest
 from wire.effects.effect import Allow, OwnerChange, Pay, Text
 from wire.effects.words import MAX_SAID, is_clear, sentence
-from wire.meaning import JOINS, LEAVES, LOOKALIKE, Change
+from wire.summaries.changes import JOINS, LEAVES
+from wire.summaries.documents import Change
+from wire.summaries.policy_changes import LOOKALIKE
 
 # ntfy turns a longer message into an attachment, or refuses it.
 MAX_NOTIFICATION_BYTES = 4096

@@ -23,7 +23,8 @@ from vaults.models import Group
 from vaults.services import HolderChoice
 from wire.batch import Batch, BatchItem
 from wire.fields import WireError
-from wire.meaning import JOINS, LEAVES, STAYS, Meaning
+from wire.meaning import Meaning
+from wire.summaries.changes import JOINS, LEAVES, STAYS
 
 
 def fates(said: Meaning) -> dict[str, str]:

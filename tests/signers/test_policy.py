@@ -20,7 +20,7 @@ from tests.signers.world import ASK_POLICY, DEMO_POLICY, VAULT, World
 from tests.wire.builders import EXPECTED, intent
 from tests.wire.coins import PAYEE, Coin, payment
 from tests.wire.typed import data, permit
-from wire.address_list import KINDS
+from wire.address_types import KINDS
 from wire.batch import Batch, BatchItem, Payload
 from wire.canonical import canonical_bytes
 from wire.intent import TYPES, Intent

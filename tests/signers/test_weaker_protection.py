@@ -18,8 +18,9 @@ from tests.signers.test_backup import PASSWORD, back_up, contents, start_from
 from tests.signers.test_passkeys import kept, own, vote
 from tests.signers.test_telling import give, text_to_sign
 from tests.signers.world import ASK_POLICY, DAY, VAULT, World, now_ms
-from wire import meaning
 from wire.intent import EXPORT, SIGN
+from wire.summaries.changes import changes
+from wire.summaries.documents import ParsedDocuments
 
 ALARM = "LESS STANDS IN THE WAY"
 EVERYBODY = vault_policy().creators
@@ -61,8 +62,8 @@ def freeze(world: World, name: str = "a") -> None:
 
 
 def alarms(request: Request, old, new) -> list[str]:
-    documents = meaning.Documents(request.intent, request.manifest, request.manifest, old, new)
-    return [each.what for each in meaning.changes(documents) if each.alarm]
+    documents = ParsedDocuments(request.intent, request.manifest, request.manifest, old, new)
+    return [each.what for each in changes(documents) if each.alarm]
 
 
 @pytest.mark.parametrize("case", PAIRS)

@@ -11,7 +11,8 @@ from mpc.hash160 import hash160
 from mpc.xpub import COBO, ExtendedPublicKey, parse_path
 from tests.verifier.story import vault
 from verifier.quorate_verify import Fault, Report, addresses, check_address, extended_root, verify
-from wire.address_list import KINDS, Wanted, address_list
+from wire.address_list import Wanted, address_list
+from wire.address_types import KINDS
 
 pytestmark = pytest.mark.slow
 

@@ -13,7 +13,8 @@ from tests.verifier.story import Document, b64, node_id, vault
 from tests.verifier.test_verifier_forgeries import another_vault, signed
 from tests.wire.builders import VAULT
 from verifier.quorate_verify import Fault, Report, base58, extended_root, parse_path, verify
-from wire.address_list import KINDS, Wanted, address_list
+from wire.address_list import Wanted, address_list
+from wire.address_types import KINDS
 
 ALICE = node_id("alice")
 

@@ -34,13 +34,13 @@ from verifier import quorate_verify
 from verifier.quorate_verify import ExtendedKey
 from wire.bitcoin.psbt import Fields, Psbt
 from wire.bitcoin.sizes import sized
-from wire.bitcoin.spend import Spend
 from wire.book import EMPTY
 from wire.effects import authorizations, rlp
 from wire.effects.effect import Unreadable
 from wire.effects.reader import effects
 from wire.effects.typed_data import TypedData
 from wire.effects.words import sentence
+from wire.payloads import DecodedPsbt
 from wire.policy import Spending
 
 TYPED = VECTORS.with_name("typed-data.json.gz")
@@ -371,7 +371,7 @@ def test_r34_both_refuse_types_that_no_wallet_has(types: dict[str, Any]) -> None
 def both_psbt(data: bytes, scheme: str) -> bool:
     """Whether they read it; fails where they do not agree."""
     try:
-        expected: Spend | None = Spend.read(data, ROOT, scheme)
+        expected: DecodedPsbt | None = DecodedPsbt.read(data, ROOT, scheme)
     except Unreadable:
         expected = None
     try:

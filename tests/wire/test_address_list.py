@@ -12,7 +12,8 @@ from mpc.base58 import b58encode
 from mpc.curves import ED25519, SECP256K1
 from mpc.xpub import COBO, ExtendedPublicKey, parse_path
 from signers import hierarchy
-from wire.address_list import KINDS, MAX_COUNT, Wanted, address_list
+from wire.address_list import MAX_COUNT, Wanted, address_list
+from wire.address_types import KINDS
 from wire.descriptors import for_electrum, with_checksum
 from wire.fields import WireError
 

@@ -21,7 +21,7 @@ from mpc.xpub import ExtendedPublicKey
 from tests.mpc.vectors import load
 from tests.wire.coins import PATHS, PAYEE, Coin, payment
 from wire.addresses import TEST, bitcoin
-from wire.batch import BIP340, ECDSA
+from wire.batch import MAX_MESSAGE_BYTES
 from wire.bitcoin.asking import FOUND_WITHOUT_PATH, scheme_for, with_paths
 from wire.bitcoin.psbt import Psbt
 from wire.bitcoin.replacement import Irreplaceable, replacement
@@ -33,6 +33,7 @@ from wire.bitcoin.transaction import Input, Output, Transaction
 from wire.book import EMPTY
 from wire.effects.effect import NETWORK, Unknown, Unreadable
 from wire.effects.words import sentence
+from wire.schemes import BIP340, ECDSA
 
 ROOT = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
 SIGNATURE = Signature(b"\x01" * 64, b"")
@@ -124,7 +125,7 @@ def test_a_payment_is_read_and_signed_as_another_library_does(kind: str, version
     psbt.version = version
     spend = read(psbt, scheme)
     assert [sentence(each, EMPTY) for each in spend.effects] == [PAID, FEE]
-    (item,) = spend.items
+    (item,) = spend.signing_items
     assert item.path == tuple(Coin(0, kind).steps)
     assert item.message == psbt.sighash(0, 0 if kind == "p2tr" else 1)
     tweak = Tweak(tap_tweak(ROOT.derive(item.path).key), x_only=True)
@@ -140,7 +141,7 @@ def test_inputs_of_all_kinds_are_finished_in_two_requests() -> None:
     """No scheme signs both; what the first one made is in the PSBT that the second one gets."""
     psbt = payment(ROOT, [Coin(BTC, kind) for kind in PATHS], [(4 * BTC - 5000, PAYEE)])
     first = read(psbt)
-    assert [each.path[0] for each in first.items] == [44, 49, 84]
+    assert [each.path[0] for each in first.signing_items] == [44, 49, 84]
     assert first.text.splitlines()[-1] == "Signed by another request, with another scheme: input 3"
     half = first.signed([SIGNATURE] * 3)
     assert "transaction" not in half
@@ -159,7 +160,7 @@ def test_inputs_of_all_kinds_are_finished_in_two_requests() -> None:
 
 def test_electrum_gets_back_what_it_built() -> None:
     """By Electrum 4.3.4, which watches the vault by an extended key alone."""
-    spend = Spend.read(read_saved(ELECTRUM.encode()), ROOT, ECDSA)
+    spend = Spend.read(read_saved(ELECTRUM.encode(), MAX_MESSAGE_BYTES), ROOT, ECDSA)
     assert [each.path for each in (*spend.keys, *spend.change) if each] == [
         (84, 0, 0, 0, 0),
         (84, 0, 0, 1, 0),
@@ -197,13 +198,16 @@ def test_others_signatures_are_not_waited_for() -> None:
 )
 def test_a_psbt_is_read_as_it_was_saved(saved: Callable[[bytes], bytes]) -> None:
     for psbt in (paid(), paid("p2tr")):
-        assert read_saved(saved(psbt.serialize())) == Psbt.parse(psbt.serialize()).lean().encode()
+        assert (
+            read_saved(saved(psbt.serialize()), MAX_MESSAGE_BYTES)
+            == Psbt.parse(psbt.serialize()).lean().encode()
+        )
 
 
 @pytest.mark.parametrize("text", [b"", b"cHNid", b"0x1234", "bitc\u00f6in".encode(), b"\xff"])
 def test_what_is_no_psbt_is_called_so(text: bytes) -> None:
     with pytest.raises(Unreadable, match="no PSBT"):
-        read_saved(text)
+        read_saved(text, MAX_MESSAGE_BYTES)
 
 
 def test_nobody_may_add_to_what_is_signed() -> None:
@@ -220,7 +224,7 @@ def test_taproots_signature_says_all_where_that_is_asked_for() -> None:
     psbt = paid("p2tr")
     psbt.inputs[0].sighash_type = 1
     spend = read(psbt, BIP340)
-    assert spend.items[0].message == psbt.sighash(0, 1)
+    assert spend.signing_items[0].message == psbt.sighash(0, 1)
     sent = Transaction.parse(bytes.fromhex(spend.signed([SIGNATURE])["transaction"]))
     assert sent.inputs[0].witness == (SIGNATURE.signature + b"\x01",)
 
@@ -270,7 +274,7 @@ def test_who_knows_addresses_alone_need_not_say_where_the_keys_are(kind: str) ->
 
 
 def test_a_path_has_eight_steps_at_most() -> None:
-    assert read(payment(ROOT, [Coin(BTC, path="m" + "/0" * 8)], [(BTC, PAYEE)])).items
+    assert read(payment(ROOT, [Coin(BTC, path="m" + "/0" * 8)], [(BTC, PAYEE)])).signing_items
 
 
 def test_coins_of_test_networks_are_called_so() -> None:
@@ -474,12 +478,12 @@ def test_what_lies_is_refused(spoil: Any, why: str) -> None:
 def test_taproot_commits_to_amounts_that_nobody_proves() -> None:
     """So a lie makes a signature that is good for nothing."""
     psbt = paid("p2tr")
-    honest = read(psbt, BIP340).items
+    honest = read(psbt, BIP340).signing_items
     psbt.inputs[0].non_witness_utxo = None
-    assert read(psbt, BIP340).items == honest
+    assert read(psbt, BIP340).signing_items == honest
     _lie_about_the_amount(psbt)
     psbt.outputs[1].value = BTC // 10
-    assert read(psbt, BIP340).items != honest
+    assert read(psbt, BIP340).signing_items != honest
     psbt.inputs[0].witness_utxo = None
     with pytest.raises(Unreadable, match="lacks the transaction"):
         read(psbt, BIP340)
@@ -517,7 +521,7 @@ def test_who_signs_last_gets_the_transaction(form: str) -> None:
 
 
 def test_65_inputs_are_too_many_for_one_request() -> None:
-    assert len(read(payment(ROOT, [Coin(1000)] * 64, [(1000, PAYEE)])).items) == 64
+    assert len(read(payment(ROOT, [Coin(1000)] * 64, [(1000, PAYEE)])).signing_items) == 64
     with pytest.raises(Unreadable, match="with 65 inputs"):
         read(payment(ROOT, [Coin(1000)] * 65, [(1000, PAYEE)]))
 
@@ -526,7 +530,10 @@ def test_what_proves_nothing_is_left_out() -> None:
     psbt = Psbt.parse(paid().serialize())
     lean = psbt.lean()
     assert len(lean.encode()) == len(psbt.encode()) - len("\0\1\2\x09signature\3key")
-    assert Spend.read(lean.encode(), ROOT, ECDSA).items == Spend.read(psbt.encode(), ROOT, ECDSA).items
+    assert (
+        Spend.read(lean.encode(), ROOT, ECDSA).signing_items
+        == Spend.read(psbt.encode(), ROOT, ECDSA).signing_items
+    )
     taproot = Psbt.parse(paid("p2tr").serialize()).lean()
     assert b"\0" not in taproot.inputs[0]
     assert said(PSBT.parse(taproot.encode()), BIP340) == [PAID, FEE]
@@ -572,7 +579,7 @@ def test_no_bytes_break_the_reader_of_psbts(psbt: bytes, data: st.DataObject) ->
     except Unreadable:
         return
     assert [sentence(each, EMPTY) for each in spend.effects]
-    assert spend.items
+    assert spend.signing_items
 
 
 @pytest.mark.parametrize("size", [b"\xfe\xff\xff\xff\xff", b"\xff" * 9, b"\xfd\x01\x00"])

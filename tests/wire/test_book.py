@@ -7,12 +7,12 @@ import pytest
 from mpc.base58 import b58encode_check
 from mpc.bech32 import is_segwit_address, segwit_address
 from tests.wire.payments import BOOK, PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, call, tokens, transaction
-from wire.amounts import total
 from wire.book import EMPTY, Book, Payee, Token
 from wire.effects.effect import Allow, Asset, Pay, Text, Unknown
 from wire.effects.reader import effects
 from wire.effects.words import sentence, summary
 from wire.fields import WireError
+from wire.spending import total
 
 FEE = "Fee at most 0.004 ETH."
 BITCOIN = segwit_address("bc", 0, PAYEE)

@@ -8,7 +8,8 @@ from vaults.api.operations import TEXT, Operation, Parameter, choice
 from vaults.api.views import require_vault
 from vaults.errors import invalid, missing
 from vaults.responses import AddressList
-from wire.address_list import COSMOS_PREFIX, DEFAULT_COUNT, KINDS, MAX_COUNT, Wanted
+from wire.address_list import DEFAULT_COUNT, MAX_COUNT, Wanted
+from wire.address_types import COSMOS_PREFIX, KINDS
 from wire.fields import WireError
 
 

@@ -16,7 +16,7 @@ from vaults.api.operations import (
 from vaults.api.pagination import DEFAULT_LIMIT, MAX_LIMIT
 from vaults.models import GroupType, VaultType
 from vaults.policies import RULES
-from wire.book import MAX_DECIMALS
+from wire.amounts import MAX_DECIMALS
 from wire.intent import TYPES
 from wire.manifest import MAX_PARTICIPANTS
 from wire.policy import CREATORS, LEAST_APPROVALS, MAX_GRACE_MS

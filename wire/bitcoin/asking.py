@@ -8,7 +8,6 @@ from dataclasses import replace
 from functools import lru_cache
 
 from mpc.xpub import ExtendedPublicKey
-from wire.batch import BIP340
 from wire.bitcoin import psbt
 from wire.bitcoin.owner import P2TR, Key, Kind, Owner, kind_of
 from wire.bitcoin.psbt import INPUT_KEYS, OUTPUT_KEYS, Fields, Psbt
@@ -16,6 +15,7 @@ from wire.bitcoin.sizes import u32
 from wire.bitcoin.spend import keys_of, next_scheme, spent_by
 from wire.bitcoin.transaction import Output
 from wire.effects.effect import Unreadable
+from wire.schemes import BIP340
 
 # The number of addresses that are searched in each branch of each network. Deriving them takes about a tenth
 # of a second.

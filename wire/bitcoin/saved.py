@@ -3,7 +3,6 @@
 import re
 from base64 import b64decode
 
-from wire.batch import MAX_MESSAGE_BYTES
 from wire.bitcoin.psbt import MAGIC, Psbt
 from wire.effects.effect import Unreadable
 
@@ -12,7 +11,7 @@ _AROUND = re.compile(rb"[^0-9A-Za-z+/=]")
 _IN_BASE64 = b"cHNidP"
 
 
-def read_saved(data: bytes) -> bytes:
+def read_saved(data: bytes, max_bytes: int) -> bytes:
     """Parse a binary, Base64 or hex PSBT, and return it in binary, reduced by `Psbt.lean`.
 
     Raises `Unreadable` if the PSBT is invalid or the result is longer than `max_bytes`.
@@ -21,9 +20,9 @@ def read_saved(data: bytes) -> bytes:
     if not psbt.startswith(MAGIC):
         raise Unreadable("no PSBT, which is binary, Base64 or hex")
     minimized = Psbt.parse(psbt).lean().encode()
-    if len(minimized) > MAX_MESSAGE_BYTES:
+    if len(minimized) > max_bytes:
         raise Unreadable(
-            f"a PSBT of {len(minimized)} bytes without witnesses, at most {MAX_MESSAGE_BYTES} can be signed:"
+            f"a PSBT of {len(minimized)} bytes without witnesses, at most {max_bytes} can be signed:"
             " spend fewer coins at once"
         )
     return minimized

@@ -5,11 +5,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from hashlib import sha256
+from typing import Self
 
-from mpc.signing import MAX_ITEMS, Signature, Tweak
+from mpc.signing import MAX_ITEMS, Item, Signature, Tweak
 from mpc.xpub import ExtendedPublicKey, path_text
 from wire import addresses
-from wire.batch import BIP340, ECDSA, BatchItem
 from wire.bitcoin import psbt, script
 from wire.bitcoin.change import find_change, legacy_change
 from wire.bitcoin.finish import finish, lacking
@@ -19,6 +19,7 @@ from wire.bitcoin.sighash import ALL, DEFAULT, Sighashes
 from wire.bitcoin.sizes import Reader
 from wire.bitcoin.transaction import Input, Output, Transaction
 from wire.effects.effect import NETWORK, Asset, Effect, Pay, Unknown, Unreadable
+from wire.schemes import BIP340, ECDSA
 
 _COIN = Asset("Bitcoin", symbol="BTC", decimals=8)
 # Test coins are worthless, so they have their own symbol and never count against a limit for BTC.
@@ -45,7 +46,7 @@ class Spend:
     scheme: str
 
     @classmethod
-    def read(cls, data: bytes, root: ExtendedPublicKey, scheme: str) -> "Spend":
+    def read(cls, data: bytes, root: ExtendedPublicKey, scheme: str) -> Self:
         """Parse and validate a PSBT. Raises `Unreadable` if the keys below `root` should not sign it."""
         parsed = Psbt.parse(data)
         transaction, owner = parsed.transaction, Owner(root)
@@ -91,19 +92,17 @@ class Spend:
         return {index: key for index, key in enumerate(self.keys) if key and (key.kind == P2TR) == taproot}
 
     @cached_property
-    def items(self) -> tuple[BatchItem, ...]:
+    def signing_items(self) -> tuple[Item, ...]:
         """Return the signature hash, derivation path and tweaks of each input to sign."""
         sighashes = Sighashes(self.psbt.transaction, self.spent)
         return tuple(self._item(sighashes, index, key) for index, key in self.mine.items())
 
-    def _item(self, sighashes: Sighashes, index: int, key: Key) -> BatchItem:
+    def _item(self, sighashes: Sighashes, index: int, key: Key) -> Item:
         if key.kind == P2TR:
             tweak = Tweak(script.tap_tweak(key.public), x_only=True)
-            return BatchItem(
-                sighashes.taproot(index, psbt.sighash(self.psbt.inputs[index])), key.path, (tweak,)
-            )
+            return Item(sighashes.taproot(index, psbt.sighash(self.psbt.inputs[index])), key.path, (tweak,))
         digest = sighashes.legacy if key.kind == P2PKH else sighashes.segwit
-        return BatchItem(digest(index, script.p2pkh(key.public)), key.path)
+        return Item(digest(index, script.p2pkh(key.public)), key.path)
 
     @property
     def total(self) -> int:

@@ -11,7 +11,7 @@ from embit.transaction import Transaction
 from tests.live.chains.bitcoin import COIN, Account, Regtest, payment
 from tests.live.chains.conftest import Vault
 from tests.wire.coins import PAYEE, SCRIPTS
-from wire.batch import BIP340, ECDSA
+from wire.schemes import BIP340, ECDSA
 
 pytestmark = [
     pytest.mark.story,

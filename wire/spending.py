@@ -1,0 +1,59 @@
+"""The total that a signature would spend, and the JSON codec for spending limits."""
+
+import re
+from collections.abc import Iterable, Mapping
+
+from wire.amounts import MAX_DECIMALS, Amounts, decimal
+from wire.book import Book
+from wire.effects.effect import Allow, Effect, Pay, Text
+from wire.fields import Fields, WireError
+from wire.record import Form
+
+_DECIMAL = re.compile(r"(0|[1-9][0-9]{0,40})(?:\.([0-9]{1,36}))?")
+
+
+def total(effects: Iterable[Effect], book: Book) -> Amounts | None:
+    """Return the sum per symbol of all payments, fees and allowances in `effects`.
+
+    Return None if the sum cannot be determined: an effect is not a payment or an allowance, an allowance has
+    no amount, or an asset has no known symbol. Signed texts count as zero.
+    """
+    sums: dict[str, int] = {}
+    for effect in effects:
+        if isinstance(effect, Text):
+            continue
+        symbol_and_decimals = book.money(effect.asset) if isinstance(effect, Pay | Allow) else None
+        if symbol_and_decimals is None or not isinstance(effect, Pay | Allow) or effect.amount is None:
+            return None
+        symbol, decimals = symbol_and_decimals
+        sums[symbol] = sums.get(symbol, 0) + effect.amount * 10 ** (MAX_DECIMALS - decimals)
+    return sums
+
+
+def _written(amounts: Amounts) -> dict[str, str]:
+    return {symbol: decimal(amount).replace(",", "") for symbol, amount in amounts.items()}
+
+
+def amounts(*, one_form: bool) -> Form:
+    """Return the codec for an object of amounts such as {"ETH": "0.5"}.
+
+    With `canonical`, trailing zeros as in "0.50" are rejected, because a hashed object must have exactly one
+    encoding (R8).
+    """
+
+    def read(fields: Fields, name: str) -> Amounts:
+        path, value = fields.path(name), fields.take(name)
+        if not isinstance(value, Mapping):
+            raise WireError(path, 'must have symbols with amounts, as in ETH = "0.5"')
+        parsed = {}
+        for symbol, text in value.items():
+            match = _DECIMAL.fullmatch(text) if isinstance(text, str) else None
+            if not match:
+                raise WireError(f"{path}.{symbol}", 'must be an amount in quotes, as "12500" or "0.5"')
+            whole, fraction = match[1], match[2] or ""
+            parsed[symbol] = int(whole + fraction.ljust(MAX_DECIMALS, "0"))
+        if one_form and _written(parsed) != value:
+            raise WireError(path, "has an amount with zeros that say nothing")
+        return parsed
+
+    return Form(read, _written)

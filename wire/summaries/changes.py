@@ -1,0 +1,135 @@
+"""The changes that a request makes to quorum, shares, roles and holders, and what it preserves."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from wire.intent import (
+    ERASE,
+    EXPORT,
+    FIRST_TYPES,
+    IMPORT,
+    KEY_GEN_FROM_KEY_GROUP,
+    POLICY_CHANGE,
+    RECOVERY,
+    REFRESH,
+    RESHARE,
+    ROLE_CHANGE,
+    SIGN,
+    Intent,
+)
+from wire.summaries.documents import ROLE_NAMES, Change, ParsedDocuments, Quorum, short
+from wire.summaries.policy_changes import policy_changes
+
+JOINS, LEAVES, STAYS = "joins", "leaves", "stays"
+
+
+@dataclass(frozen=True)
+class MemberChange:
+    """What happens to one holder of the target group.
+
+    `fate` is `JOINS`, `LEAVES` or `STAYS`, and `service` is true for a service signer.
+    """
+
+    node_id: str
+    service: bool
+    fate: str
+
+
+def changes(documents: ParsedDocuments) -> Iterable[Change]:
+    """Yield everything that the request would change."""
+    intent, manifest = documents.intent, documents.manifest
+    if intent.type == POLICY_CHANGE:
+        rules = list(policy_changes(documents))
+        yield from rules
+        # A PolicyChange that changes nothing can only be meant to lift a freeze, even if no freeze is known
+        # here.
+        if documents.context.lifts_freeze or not rules:
+            before = "frozen" if documents.context.lifts_freeze else "may be frozen by another holder"
+            yield Change("Freeze of the vault", before, "lifted", alarm=True)
+        return
+    compared = _quorum_before(documents)
+    after = f"{manifest.threshold} of {manifest.participants}"
+    if compared is not None:
+        lower = manifest.threshold < compared.threshold
+        before = f"{compared.threshold} of {compared.participants}"
+        if intent.type == KEY_GEN_FROM_KEY_GROUP:
+            after = f"{before} of Main, or {after} of the {ROLE_NAMES[manifest.role]} group"
+        yield Change("Holders needed to use the key", before, after, lower)
+    elif intent.type in FIRST_TYPES:
+        yield Change("Holders needed to use the key", "no key yet", after)
+    elif _replaces_main(documents):
+        yield Change("Holders needed to use the key", "unknown here, and may be more", after, alarm=True)
+    if intent.makes_shares:
+        epoch = intent.target.epoch
+        yield Change("Epoch of the shares", str(epoch - 1) if epoch > 1 else "none", str(epoch))
+    if intent.type == EXPORT:
+        yield Change("Who can use the key", documents.quorum, "also the recipient, alone", alarm=True)
+    if intent.type == ROLE_CHANGE:
+        yield Change("Role of the group", "Signing", "Main")
+    if erases_last_recovery(intent):
+        yield Change("Recovery group", "can restore a lost Main group", "none is left", alarm=True)
+    for retired in intent.retires:
+        what = f"Shares of group {short(retired.group_id)}"
+        yield Change(what, f"in use, up to epoch {retired.epoch}", "retired, erased after the time of grace")
+
+
+def _replaces_main(documents: ParsedDocuments) -> bool:
+    """Return whether a Recovery group makes another group Main, so that no document shows the old Main."""
+    intent = documents.intent
+    if intent.type == RECOVERY:
+        return not intent.target.certificate_hash
+    return intent.type == ROLE_CHANGE and intent.source is not None and intent.source.role == "recovery"
+
+
+def _quorum_before(documents: ParsedDocuments) -> Quorum | None:
+    """Return the quorum with which the target group's quorum is compared, or None if there is none."""
+    if _replaces_main(documents):
+        return documents.context.old_main
+    source = documents.source
+    if source is not None and documents.intent.type in (RESHARE, ROLE_CHANGE, KEY_GEN_FROM_KEY_GROUP):
+        return Quorum(source.threshold, source.participants)
+    return None
+
+
+def erases_last_recovery(intent: Intent) -> bool:
+    return intent.type == ERASE and intent.target.role == "recovery" and not intent.remaining_recovery
+
+
+def member_changes(documents: ParsedDocuments) -> tuple[MemberChange, ...]:
+    """Return for each old and new holder of the target group whether it joins, leaves or stays."""
+    intent, manifest = documents.intent, documents.manifest
+    if intent.type == ERASE:
+        return tuple(MemberChange(each.node_id, each.kind == "service", LEAVES) for each in manifest.holders)
+    if intent.type in (POLICY_CHANGE, ROLE_CHANGE, REFRESH, SIGN, EXPORT):
+        old = set(manifest.node_ids)
+    elif documents.before is not None:
+        old = set(documents.before.node_ids)
+    elif intent.replaces:
+        old = (set(manifest.node_ids) | {each.old for each in intent.replaces}) - {
+            each.new for each in intent.replaces
+        }
+    else:
+        old = set()
+    services = {card.node_id for card in manifest.holders if card.kind == "service"}
+    gone = [node_id for node_id in sorted(old) if node_id not in manifest.node_ids]
+    fates = {node_id: STAYS if node_id in old else JOINS for node_id in manifest.node_ids}
+    return tuple(
+        MemberChange(node_id, node_id in services, fate)
+        for node_id, fate in (*fates.items(), *((node_id, LEAVES) for node_id in gone))
+    )
+
+
+def guarantees(documents: ParsedDocuments) -> Iterable[str]:
+    """Yield sentences about what the request leaves unchanged."""
+    intent = documents.intent
+    for key in intent.expected:
+        yield f"The {key.curve} root key {key.root_key.hex()} and every address below it"
+    if intent.type in (IMPORT, EXPORT):
+        return
+    if intent.type in (KEY_GEN_FROM_KEY_GROUP, ERASE):
+        yield "The Main group, its shares and its threshold"
+    if not intent.makes_shares and not intent.retires:
+        yield "Every share: none is made, moved or erased"
+    if intent.type == REFRESH:
+        yield "The holders and the threshold"
+    yield "Nobody gets the whole private key"

@@ -1,0 +1,108 @@
+"""Types that all summaries share: the parsed documents of a request, its vault context, and a change row."""
+
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from wire.book import EMPTY, Book
+from wire.fields import WireError
+from wire.intent import REFRESH, RESHARE, Intent
+from wire.manifest import Manifest
+from wire.policy import VaultPolicy
+
+
+@dataclass(frozen=True)
+class Change:
+    """One row of the list of changes that approvers see.
+
+    `alarm` means that the key is less protected afterwards. `in_book` means that the row is an entry of the
+    address book.
+    """
+
+    what: str
+    before: str
+    after: str
+    alarm: bool = False
+    in_book: bool = False
+
+
+class Quorum(NamedTuple):
+    threshold: int
+    participants: int
+
+
+@dataclass(frozen=True)
+class Context:
+    """Facts about the vault that the request's documents do not contain.
+
+    `old_main` is the quorum of the Main group that a Recovery or RoleChange replaces, or None if it is
+    unknown. `lifts_freeze` means that a freeze is in force that is older than the request.
+    """
+
+    old_main: Quorum | None = None
+    lifts_freeze: bool = False
+
+
+@dataclass(frozen=True)
+class ParsedDocuments:
+    """The parsed documents of a request.
+
+    The caller is responsible for checking that the intent names their hashes (`check_hashes`).
+    """
+
+    intent: Intent
+    manifest: Manifest
+    source: Manifest | None
+    policy: VaultPolicy
+    new_policy: VaultPolicy | None
+    context: Context = Context()
+
+    def check_hashes(self) -> None:
+        """Check that the intent names exactly these documents. Raises WireError."""
+        intent = self.intent
+        matches = {
+            "target.manifest_hash": self.manifest.hash() == intent.target.manifest_hash,
+            "source.manifest_hash": (self.source.hash() if self.source else None)
+            == (intent.source.manifest_hash if intent.source else None),
+            "policy_hash": self.policy.hash() == intent.policy_hash,
+            "new_policy_hash": (self.new_policy.hash() if self.new_policy else b"") == intent.new_policy_hash,
+        }
+        for name, matching in matches.items():
+            if not matching:
+                raise WireError(f"intent.{name}", "is not the hash of the document that came with the intent")
+
+    @property
+    def book(self) -> Book:
+        """Return the policy's address book, or an empty one if the intent names another policy.
+
+        An unverified address book could give a thief's address a trusted name.
+        """
+        return self.policy.book if self.policy.hash() == self.intent.policy_hash else EMPTY
+
+    @property
+    def before(self) -> Manifest | None:
+        """Return the target group's current manifest, if it has shares and the documents include it."""
+        return self.source if self.intent.type in (REFRESH, RESHARE) else None
+
+    @property
+    def vault(self) -> str:
+        return f"vault {short(self.intent.vault_id)}"
+
+    @property
+    def target(self) -> str:
+        return f"{ROLE_NAMES[self.manifest.role]} group {short(self.intent.target.group_id)}"
+
+    @property
+    def quorum(self) -> str:
+        return f"any {self.manifest.threshold} of its {self.manifest.participants} holders"
+
+    @property
+    def curves(self) -> str:
+        return " and ".join(self.intent.curves)
+
+
+def short(identifier: str) -> str:
+    """Return the first part of a UUID, which is enough for people to tell a coordinator's objects apart."""
+    return identifier.split("-")[0]
+
+
+ROLE_NAMES = {"main": "Main", "signing": "Signing", "recovery": "Recovery"}

@@ -1,0 +1,132 @@
+"""The differences between two vault policies, and whether each of them weakens the protection."""
+
+from collections.abc import Iterable, Sequence
+
+from wire.amounts import spoken, within
+from wire.book import Book, Payee
+from wire.canonical import Json
+from wire.effects import chains
+from wire.intent import POLICY_CHANGE
+from wire.policy import Spending, VaultPolicy
+from wire.summaries.documents import Change, ParsedDocuments
+
+# This text marks a recipient whose address resembles a known address.
+LOOKALIKE = "MIND: this looks like"
+
+
+def policy_changes(documents: ParsedDocuments) -> Iterable[Change]:
+    """Yield the differences between the current policy and the new policy."""
+    policy, new_policy = documents.policy, documents.new_policy or documents.policy
+    old, new = policy.to_json(), new_policy.to_json()
+    for name in (*old, *(name for name in new if name not in old)):
+        before, after = old.get(name), new.get(name)
+        if name not in ("predecessor", "v", "creators", "book", "spending") and before != after:
+            yield Change(
+                _SETTING_LABELS.get(name, name),
+                _format_value(before),
+                _format_value(after),
+                _is_looser(name, before, after),
+            )
+    for type in dict.fromkeys((*policy.creators, *new_policy.creators)):
+        old_creators, new_creators = (
+            list[Json](each.creators.get(type, ())) for each in (policy, new_policy)
+        )
+        if old_creators != new_creators or (type in policy.creators) != (type in new_policy.creators):
+            is_wider = any(creator not in old_creators for creator in new_creators)
+            yield Change(
+                f"Who may ask for {type}", _format_value(old_creators), _format_value(new_creators), is_wider
+            )
+    # Export approvals and spending tiers also protect the policy itself (VaultPolicy.approvals).
+    holders = documents.manifest.participants
+    needed, needed_after = (each.approvals(POLICY_CHANGE, holders) for each in (policy, new_policy))
+    if needed_after < needed and needed > policy.required_approvals:
+        yield Change("Approvals of a PolicyChange, at least", str(needed), str(needed_after), alarm=True)
+    yield from _address_book_changes(policy.book, new_policy.book)
+    if policy.spending != new_policy.spending:
+        yield Change(
+            "Approvals of a payment",
+            _describe_tiers(policy),
+            _describe_tiers(new_policy),
+            not _is_as_strict(new_policy.spending, policy.spending),
+        )
+
+
+def _address_book_changes(old: Book, new: Book) -> Iterable[Change]:
+    """Yield a change for each recipient and token that differs between two address books.
+
+    A new or changed entry is an alarm, because nodes may then pay a new address or count amounts differently.
+    """
+    entries = (
+        (
+            "Payee",
+            {each.name: _describe_recipient(each, old) for each in old.payees},
+            {each.name: _describe_recipient(each, old) for each in new.payees},
+        ),
+        ("Token", _describe_tokens(old), _describe_tokens(new)),
+    )
+    for label, before, after in entries:
+        for name in dict.fromkeys((*before, *after)):
+            if before.get(name) != after.get(name):
+                values = before.get(name, "none"), after.get(name, "none")
+                yield Change(f"{label} {name}", *values, alarm=name in after, in_book=True)
+
+
+def _describe_recipient(recipient: Payee, old: Book) -> str:
+    """Describe a recipient, with a warning if its address resembles one in the `old` address book."""
+    lookalike = old.alike(recipient.address)
+    warning = f" ({LOOKALIKE} {lookalike.name}, which is {lookalike.address})" if lookalike else ""
+    return f"{recipient.address} on {chains.spoken(recipient.chain)}{warning}"
+
+
+def _describe_tokens(book: Book) -> dict[str, str]:
+    descriptions = {}
+    for token in book.tokens:
+        description = f"{token.contract or 'its own coin'}, {token.decimals} decimals"
+        descriptions[f"{token.symbol} on {chains.spoken(token.chain)}"] = description
+    return descriptions
+
+
+def _describe_tiers(policy: VaultPolicy) -> str:
+    tiers = (f"{tier.approvals} above {spoken(tier.above, 'or')}" for tier in policy.spending)
+    return "; ".join(tiers) or "as every signature"
+
+
+def _is_as_strict(new: Sequence[Spending], old: Sequence[Spending]) -> bool:
+    """Return whether no payment needs fewer approvals under the `new` spending tiers than under the `old`."""
+    return all(
+        any(
+            new_tier.approvals >= old_tier.approvals and within(new_tier.above, old_tier.above)
+            for new_tier in new
+        )
+        for old_tier in old
+    )
+
+
+_SETTING_LABELS = {
+    "request_lifetime": "Life of a request, milliseconds",
+    "required_approvals": "Approvals of source holders, at least",
+    "export_approvals": "Approvals of an Export, at least",
+    "erase_grace": "Retired shares are kept for, milliseconds",
+    "shared_nodes": "One node may be in several groups",
+}
+
+
+def _format_value(value: Json) -> str:
+    if isinstance(value, list):
+        return ", ".join(map(_format_value, value)) or "nobody"
+    if value is None:
+        return "none"
+    return {True: "yes", False: "no"}[value] if isinstance(value, bool) else str(value)
+
+
+def _is_looser(name: str, before: Json, after: Json) -> bool:
+    """Return whether the changed value protects less. A setting that is not listed here counts as looser."""
+    if name == "export_approvals" and None in (before, after):
+        # This setting appears and disappears with the right to request an Export, which has its own row.
+        return False
+    if not isinstance(before, int) or not isinstance(after, int):
+        return True
+    if name in ("required_approvals", "export_approvals"):
+        return after < before
+    # Approvals and retired shares stay usable for longer, or one node may count in several groups.
+    return name not in ("request_lifetime", "erase_grace", "shared_nodes") or after > before
