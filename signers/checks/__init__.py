@@ -6,6 +6,7 @@ and certificates, these from the anchor, the digest from the text itself, approv
 time from the node's clock.
 """
 
-from signers.checks.judge import CheckedRequest, Checks
+from signers.checks.checked_request import CheckedRequest
+from signers.checks.request_checks import Checks
 
 __all__ = ["CheckedRequest", "Checks"]

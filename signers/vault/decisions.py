@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from signers.checks import CheckedRequest, Checks
 from signers.checks.intent import parse_intent
-from signers.checks.judge import ENDED, WAITING
 from signers.checks.policy import Policy
+from signers.checks.request_checks import ENDED, WAITING
 from signers.checks.roster import UNPINNED
 from signers.checks.votes import readable_decisions
 from signers.coordinator.answers import Documents
@@ -271,9 +271,11 @@ class Decisions:
             return
         # A holder who also votes on the Recovery is otherwise asked only when the delay is over.
         is_recovery = Intent.parse(record.intent.encode()).type == RECOVERY
-        holds_share = any(each.vault_id == record.vault_id for each in self._store.shares.active())
-        if record.verdict == NOTICE or (is_recovery and holds_share):
+        if record.verdict == NOTICE or (is_recovery and self._holds_share_of(record.vault_id)):
             notices.takeover(self._store, record)
+
+    def _holds_share_of(self, vault_id: str) -> bool:
+        return any(share.vault_id == vault_id for share in self._store.shares.active())
 
     def _approve(self, checked: CheckedRequest, origin: str) -> Approval:
         known = self._store.requests.own_decision(checked.digest.hex(), self._identity.node_id)

@@ -441,7 +441,7 @@ class Node:
 
     def _note_failed_change(self, closed: Closed) -> None:
         change = self.store.pending_changes.get(closed.digest)
-        if change is not None and closed.state.casefold() != _SUCCEEDED.casefold():
+        if change is not None and closed.state != _SUCCEEDED:
             notices.change_not_verified(self.store, change, f"the coordinator reports it as {closed.state}")
 
     def _note_export(self, digest: str, state: str) -> None:

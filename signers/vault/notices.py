@@ -1,7 +1,7 @@
 """Events that a holder has to hear of although no approval is asked for: they are logged and queued here."""
 
 from signers.checks import frozen
-from signers.checks.judge import DELAYED
+from signers.checks.delay import DELAYED
 from signers.checks.requesters import requester_of
 from signers.checks.roster import UNPINNED
 from signers.errors import utc

@@ -10,8 +10,8 @@ import logging
 from mpc.errors import MPCError
 from mpc.signing import EARLY
 from signers.checks import Checks
-from signers.checks.judge import ENDED
 from signers.checks.policy import Policy
+from signers.checks.request_checks import ENDED
 from signers.coordinator.answers import Start
 from signers.errors import Refusal
 from signers.store.sessions import MAX_SESSIONS

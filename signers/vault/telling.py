@@ -12,7 +12,7 @@ from concurrent.futures import Future
 from urllib.parse import quote
 
 from signers import threads
-from signers.checks.judge import CheckedRequest
+from signers.checks import CheckedRequest
 from signers.checks.policy import Policy
 from signers.coordinator.answers import GivenCode
 from signers.errors import NodeError, Refusal, contained, plain

@@ -40,7 +40,9 @@ _HELD = (
     (
         (
             "signers",
-            "checks/votes checks/judge checks/roster checks/chain checks/intent checks/decrees checks/change",
+            "checks/votes checks/request_checks checks/approvals checks/delay checks/membership "
+            "checks/quarantine checks/source_and_target checks/roster checks/chain checks/intent "
+            "checks/decrees checks/change",
         ),
         (
             "signers",

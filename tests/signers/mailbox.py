@@ -36,6 +36,8 @@ from wire.set_statement import SetStatement
 
 ROUNDS = 4
 OPEN, SUCCEEDED, FAILED = "open", "succeeded", "failed"
+# The coordinator reports the state of a ceremony in lower case, but that of a request with a capital letter.
+_REQUEST_STATES = {SUCCEEDED: "Succeeded", FAILED: "Failed"}
 
 
 @dataclass
@@ -270,7 +272,7 @@ class Mailbox:
 
     def _proceed(self, request: Request, decision: str) -> None:
         if decision in (REJECT, WITHDRAW):
-            request.state = "rejected"
+            request.state = "Rejected"
         elif request.state == OPEN and request.won and not request.ceremonies:
             if request.intent.runs_ceremony:
                 self.attempt(request)
@@ -429,7 +431,8 @@ class Mailbox:
             if request.state == OPEN and not request.ceremonies and request.digest not in body["known"]:
                 answer["requests"].append({"documents": self.documents(request)})
             if request.state != OPEN and request.digest in body["known"]:
-                answer["closed"].append({"digest": request.digest, "state": request.state})
+                state = _REQUEST_STATES.get(request.state, request.state)
+                answer["closed"].append({"digest": request.digest, "state": state})
             for ceremony in request.ceremonies:
                 if node_id in ceremony.node_ids:
                     self._serve(node_id, request, ceremony, body["sessions"], answer)

@@ -340,7 +340,7 @@ def test_reject_is_delivered_at_once_and_ends_the_request(world: World) -> None:
     with over_http(world, "a") as (url, _):
         world.store("a").set_setting("coordinator", url)
         assert "rejected" in ok(folder, "reject", request.digest, "--reason", "not agreed")
-    assert request.state == "rejected"
+    assert request.state == "Rejected"
     assert request.decisions[world.node_id("a")].reason == "not agreed"
     assert "rejected" in run(folder, "approve", request.digest, "--yes").output
 

@@ -61,7 +61,7 @@ def test_r26_no_word_of_the_coordinator_erases_anything(keyed: World) -> None:
 
     def lie(node_id: str, answer: Answers) -> None:
         answer["messages"] = []
-        answer["closed"] = [{"digest": request.digest, "state": "succeeded"}]
+        answer["closed"] = [{"digest": request.digest, "state": "Succeeded"}]
         answer["ended"] = [
             {"session_id": session_id, "state": "succeeded", "reason": "", "certificate": None}
         ]

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from signers.checks.approvals import verify_approvers
 from signers.checks.votes import check_passkey_vote
 from signers.errors import NodeError, Refusal
 from signers.store.requests import RequestRecord
@@ -68,8 +69,9 @@ def start_code(world: World, request: Request, decisions: list[Any], name: str =
     documents = replace(world.mailbox.shown(request), decisions=tuple(decisions))
     checks = world.nodes[name].checks
     record = kept(world, request, name)
+    checked = checks.request(record.documents(), world.nodes[name].policy())
     with pytest.raises(Refusal) as caught:
-        checks._approved(checks.request(record.documents(), world.nodes[name].policy()), documents)
+        verify_approvers(world.store(name), world.node_id(name), checked, documents)
     return caught.value.code
 
 

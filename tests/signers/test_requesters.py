@@ -163,7 +163,7 @@ def test_made_up_signed_requests_do_not_fill_the_store(vault):
         request = unsigned(vault, signing(FIRST))
         request.signed_request = "{}"
         refusal(vault, request)
-        request.state = "cancelled"
+        request.state = "Cancelled"
         vault.store("a").database.execute("DELETE FROM requests WHERE digest = ?", (request.digest,))
     assert vault.store("a").database.rows("SELECT COUNT(*) FROM signed_requests") == [(1,)]
 

@@ -280,7 +280,7 @@ def test_n09_a_lowered_threshold_changes_the_digest_and_loses_the_approvals(worl
     lowered = world.request(manifest=world.manifest(threshold=2), nonce=request.intent.nonce)
     lowered.decisions = dict(request.decisions)
     assert intent_digest(lowered.intent.encode()) != request.intent.digest()
-    request.state = "cancelled"
+    request.state = "Cancelled"
     request.ceremony.state = FAILED
     world.mailbox.add(lowered)
     world.mailbox.attempt(lowered)

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from signers.backups import rotation
-from signers.checks.judge import DELAYED
+from signers.checks.delay import DELAYED
 from signers.coordinator.transport import TransportError
 from signers.errors import Refusal
 from signers.vault import standing

@@ -1,0 +1,26 @@
+"""The `delay` of a local rule, which gives holders time to object before this node approves (R17)."""
+
+from signers.checks.policy import Rule
+from signers.errors import Refusal, utc
+from signers.store.store import Store
+from wire.intent import POLICY_CHANGE, Intent
+
+DELAYED = "delayed"
+
+
+def check_delay_is_over(store: Store, intent: Intent, rule: Rule) -> None:
+    """Refuse a request with the code `DELAYED` until the rule's delay has passed."""
+    due = delay_ends_at(store, intent, rule)
+    if store.now() < due:
+        raise Refusal(DELAYED, f"the rule here waits until {utc(due)} before it agrees (R17)")
+
+
+def delay_ends_at(store: Store, intent: Intent, rule: Rule) -> int:
+    """Return when the rule's delay ends, in Unix milliseconds. It starts when the node stores the request."""
+    record = store.requests.get(intent.digest().hex())
+    # A request that was stored without valid documents was never shown to the holder, so it does not count.
+    first_seen = record.received_at if record and record.manifest else store.now()
+    # A policy change lifts the freezes that are older than its not-before time. If a node approved it
+    # ahead of that time, the change would also lift a freeze that came after the approval.
+    earliest = intent.not_before if intent.type == POLICY_CHANGE else 0
+    return max(first_seen + rule.delay * 1000, earliest)
