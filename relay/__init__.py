@@ -1,1 +1,4 @@
-"""Rooms in which parties meet for one ceremony: they see signed and sealed messages only."""
+"""The relay: rooms in which parties exchange the messages of one ceremony.
+
+The relay sees only signed messages, whose secret parts are encrypted.
+"""

@@ -12,8 +12,9 @@ class RelayConfig(AppConfig):
     default_auto_field = "django.db.models.BigAutoField"
 
     def ready(self) -> None:
-        # Here, because a relay by itself has no other app of the site's. After each `migrate`, because a
-        # database that was restored elsewhere has a role without limits.
+        # The database timeouts are set here, because a standalone relay has none of the coordinator's other
+        # apps. They are set after every `migrate`, because the role of a database that was restored elsewhere
+        # has no timeouts.
         post_migrate.connect(_limit_role, sender=self)
 
 

@@ -1,8 +1,8 @@
-"""What a relay refuses."""
+"""The error with which the relay rejects a request."""
 
 
 class RelayError(Exception):
-    """`code` is stable, `status` the HTTP status that goes with it."""
+    """A rejected relay request. `code` is a stable error code, and `status` is the HTTP status."""
 
     def __init__(self, status: int, code: str, message: str) -> None:
         super().__init__(message)

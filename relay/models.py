@@ -1,4 +1,4 @@
-"""Rooms, who is in them, and their slots. Changed by relay.services only."""
+"""Models for rooms, their parties and their messages. Only `relay.services` changes them."""
 
 import uuid
 from typing import ClassVar
@@ -10,15 +10,15 @@ from wire.room import MAX_PARTY_ID
 
 
 class Room(models.Model):
-    """A meeting of exactly `size` parties for one ceremony. Its id is unguessable, and the way in."""
+    """A room in which exactly `size` parties run one ceremony. Its unguessable id grants access."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     size = models.PositiveSmallIntegerField()
     joined = models.PositiveSmallIntegerField(default=0)
     stored_bytes = models.PositiveIntegerField(default=0)
-    # When it is forgotten: soon while parties are missing, later once all are in it.
+    # The room can be deleted after this time, which is extended once all parties have joined.
     expires_at = models.DateTimeField(db_index=True)
-    # What its maker says it is for: a claim, which each party checks for itself.
+    # The purpose that the room's creator states. It is only a claim, which each party checks independently.
     purpose = models.TextField(blank=True)
 
     class Meta:
@@ -33,7 +33,7 @@ class Room(models.Model):
 
 
 class Party(models.Model):
-    """Who has joined; `name` is its one-time id (wire.party)."""
+    """A party that has joined a room. `name` is its one-time id (`wire.room.party_id`)."""
 
     room = models.ForeignKey(Room, on_delete=models.CASCADE, related_name="parties")
     name = models.CharField(max_length=MAX_PARTY_ID)
@@ -46,9 +46,10 @@ class Party(models.Model):
 
 
 class Message(models.Model):
-    """A slot, which takes one value for ever.
+    """An envelope in a slot of a room. A slot is written once and never changes.
 
-    sender, recipient: places in the sorted list of parties, from 1; recipient 0: everyone.
+    `sender` and `recipient` are 1-based positions in the sorted list of parties. Recipient 0 means a
+    broadcast.
     """
 
     room = models.ForeignKey(Room, on_delete=models.CASCADE, related_name="messages")

@@ -1,4 +1,4 @@
-"""What happens in a room: it is made, parties join until it is full, each slot is filled once."""
+"""Services for rooms: create a room, admit parties until it is full, and store each message exactly once."""
 
 from dataclasses import dataclass
 from datetime import timedelta
@@ -21,7 +21,7 @@ _PRUNED_AT_ONCE = 50
 
 @dataclass(frozen=True)
 class News:
-    """What there is for a party; true once that is what it waits for."""
+    """The result of polling a room for a party. It is truthy once it has what the party waits for."""
 
     known: RoomNews
     complete: bool
@@ -31,7 +31,10 @@ class News:
 
 
 def create_room(*, size: int) -> Room:
-    """A new room for `size` parties; forgets some that have expired. Raises RelayError bad_size."""
+    """Create a room for `size` parties, and delete some expired rooms.
+
+    Raises `RelayError` with the code bad_size.
+    """
     if not 1 <= size <= MAX_PARTICIPANTS:
         raise RelayError(400, "bad_size", f"a room is for 1 to {MAX_PARTICIPANTS} parties")
     now = timezone.now()
@@ -41,34 +44,36 @@ def create_room(*, size: int) -> Room:
 
 
 def dedicate_room(*, room_id: UUID, size: int, purpose: str) -> None:
-    """Say what a room is for; it cannot be said twice. Raises RelayError room_unusable."""
+    """Set the purpose of an unused room for `size` parties. The purpose can be set only once.
+
+    Raises `RelayError` with the code room_unusable.
+    """
     unused = Room.objects.filter(pk=room_id, size=size, purpose="", expires_at__gt=timezone.now())
     if unused.update(purpose=purpose) != 1:
         raise RelayError(409, "room_unusable", f"this is no room for {size} parties that is still unused")
 
 
 def purpose_of(*, room_id: UUID) -> str:
-    """What the room is for, "" where nobody has said. Raises RelayError unknown_room."""
+    """Return the room's purpose, or "" if none is set. Raises `RelayError` with the code unknown_room."""
     return _open_room(room_id).purpose
 
 
 def close_room(*, room_id: UUID) -> None:
-    """Forget a room whose ceremony is given up: whoever waits in it learns that there is nothing to wait
-    for."""
+    """Delete the room of an abandoned ceremony, and wake its parties so that they stop waiting."""
     with transaction.atomic():
         Room.objects.filter(pk=room_id).delete()
         wakeups.notify([room_key(room_id)])
 
 
 def is_full(*, room_id: UUID) -> bool:
-    """Whether all parties have joined."""
+    """Return whether all parties have joined the room."""
     return Room.objects.filter(pk=room_id, joined=F("size")).exists()
 
 
 def visit(*, room_id: UUID, call: RoomCall) -> News:
-    """A party joins if it has not, hands in its envelopes, and is told what there is.
+    """Join the party to the room if necessary, store its envelopes, and return the envelopes for it.
 
-    Raises RelayError: unknown_room, room_full, and what `_put` raises.
+    Raises `RelayError` with the code unknown_room, room_full or room_not_full, or with a code of `_put`.
     """
     room = _join(room_id, call.party)
     if call.envelopes:
@@ -81,22 +86,27 @@ def visit(*, room_id: UUID, call: RoomCall) -> News:
 
 
 def read(*, room_id: UUID, call: RoomCall) -> News:
-    """The envelopes for a party that is in the room. Raises RelayError unknown_room."""
+    """Return the room's parties, and the envelopes of the requested round for a party that has joined.
+
+    Raises `RelayError` with the code unknown_room.
+    """
     room = _open_room(room_id)
     parties = _parties(room)
     if len(parties) != room.size or call.round < 0:
         return News(RoomNews(room.size, parties, ()), complete=len(parties) == room.size)
-    place = parties.index(call.party) + 1
-    for_party = Message.objects.filter(room=room, recipient__in=(0, place)).exclude(sender=place)
-    found = [bytes(each.envelope) for each in for_party.filter(type=ROUND_MESSAGE, round=call.round)]
-    # One of each sender: a flood of them must not hide what else there is.
-    left = {each.sender: bytes(each.envelope) for each in for_party.filter(type=ABORT)}
-    complete = len(found) >= room.size - 1 or bool(left)
-    return News(RoomNews(room.size, parties, (*found, *left.values())), complete=complete)
+    position = parties.index(call.party) + 1
+    for_party = Message.objects.filter(room=room, recipient__in=(0, position)).exclude(sender=position)
+    envelopes = [
+        bytes(message.envelope) for message in for_party.filter(type=ROUND_MESSAGE, round=call.round)
+    ]
+    # Only one ABORT per sender is returned, so that a flood of them cannot hide the other messages.
+    aborts = {message.sender: bytes(message.envelope) for message in for_party.filter(type=ABORT)}
+    complete = len(envelopes) >= room.size - 1 or bool(aborts)
+    return News(RoomNews(room.size, parties, (*envelopes, *aborts.values())), complete=complete)
 
 
 def room_key(room_id: UUID) -> str:
-    """What rings when something happens in a room (runtime.wakeups)."""
+    """Return the key on which a room's changes are announced (`runtime.wakeups`)."""
     return f"room:{room_id}"
 
 
@@ -108,29 +118,32 @@ def _open_room(room_id: UUID) -> Room:
 
 
 def _join(room_id: UUID, name: str) -> Room:
+    """Add the party `name` to the room unless it has already joined, and return the room."""
     room = _open_room(room_id)
     if Party.objects.filter(room=room, name=name).exists():
         return room
     rooms = Room.objects.filter(pk=room_id)
     try:
         with transaction.atomic():
-            # Compare-and-swap: the last place is taken once.
+            # This compare-and-swap ensures that only one party gets the last place.
             if not rooms.filter(joined__lt=F("size")).update(joined=F("joined") + 1):
                 raise RelayError(409, "room_full", f"all {room.size} places of this room are taken")
             Party.objects.create(room=room, name=name)
-            # Who crashes in the ceremony finds there what it missed.
-            kept = timezone.now() + timedelta(seconds=settings.QUORATE["ROOM_KEPT_S"])
-            if rooms.filter(joined=F("size")).update(expires_at=kept):
+            # A full room lives longer, so that a party that crashes can still fetch the messages that it
+            # missed.
+            expires_at = timezone.now() + timedelta(seconds=settings.QUORATE["ROOM_KEPT_S"])
+            if rooms.filter(joined=F("size")).update(expires_at=expires_at):
                 wakeups.notify([room_key(room_id)])
     except IntegrityError:
-        pass  # the same party, twice at the same time
+        pass  # The same party joined in a concurrent request.
     return room
 
 
 def _put(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
-    """Fill a slot; the same bytes again change nothing.
+    """Verify an envelope and store it in its slot. Storing the same bytes again changes nothing.
 
-    Raises RelayError: bad_envelope, foreign_sender, bad_signature, slot_taken, room_overflows.
+    Raises `RelayError` with the code bad_envelope, foreign_sender, bad_signature, slot_taken or
+    room_overflows.
     """
     try:
         envelope = Envelope.parse(data)
@@ -138,7 +151,7 @@ def _put(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
         raise RelayError(400, "bad_envelope", str(error)) from None
     if envelope.sender != parties.index(name) + 1 or envelope.recipient > room.size:
         raise RelayError(400, "foreign_sender", "a party sends its own messages, to parties of its room")
-    # R22: only what verifies is stored, so that whoever cheats has signed it.
+    # Only envelopes with a valid signature are stored, so a cheating party has signed the evidence (R22).
     if not envelope.verify(party_keys(name)[0]):
         raise RelayError(400, "bad_signature", "the envelope is not signed by this party")
     kind, round, sender, recipient = envelope.slot
@@ -146,8 +159,8 @@ def _put(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
     try:
         with transaction.atomic():
             Message.objects.create(room=room, **slot, envelope=data)
-            left = settings.QUORATE["ROOM_BYTES"] - len(data)
-            rooms = Room.objects.filter(pk=room.pk, stored_bytes__lte=left)
+            max_stored_bytes = settings.QUORATE["ROOM_BYTES"] - len(data)
+            rooms = Room.objects.filter(pk=room.pk, stored_bytes__lte=max_stored_bytes)
             if not rooms.update(stored_bytes=F("stored_bytes") + len(data)):
                 raise RelayError(413, "room_overflows", "this room takes no more bytes")
             wakeups.notify([room_key(room.pk)])
@@ -159,5 +172,5 @@ def _put(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
 
 
 def _parties(room: Room) -> tuple[str, ...]:
-    # Sorted here: databases have their own ideas of the order of text.
+    # The ids are sorted in Python, because databases collate text differently.
     return tuple(sorted(Party.objects.filter(room=room).values_list("name", flat=True)))

@@ -1,4 +1,7 @@
-"""Rooms: mounted in the coordinator, and all there is in a relay of its own (config/settings/relay.py)."""
+"""The relay's URLs, which are part of the coordinator and are all that a standalone relay serves.
+
+The settings of a standalone relay are in config/settings/relay.py.
+"""
 
 from django.urls import path
 

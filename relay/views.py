@@ -1,4 +1,4 @@
-"""The relay over HTTP: plain async views, so that a party that waits holds no thread."""
+"""The relay's HTTP views. They are async, so that a party's long poll does not occupy a thread."""
 
 import hmac
 import logging
@@ -24,30 +24,30 @@ logger = logging.getLogger(__name__)
 Answer: TypeAlias = Coroutine[Any, Any, dict[str, Json]]
 
 
-def _view(answer: Callable[..., Answer]) -> Callable[..., Coroutine[Any, Any, HttpResponse]]:
-    """A POST with a JSON body; what is refused says why in the form of the node API."""
+def _view(handler: Callable[..., Answer]) -> Callable[..., Coroutine[Any, Any, HttpResponse]]:
+    """Wrap a handler as a POST view that returns JSON, and reports errors in the format of the node API."""
 
-    @wraps(answer)
+    @wraps(handler)
     async def view(request: HttpRequest, **ids: uuid.UUID) -> HttpResponse:
         try:
             if request.method != "POST":
                 raise RelayError(405, "method_unsupported", "only POST is supported here")
-            return JsonResponse(await answer(request, **ids))
+            return JsonResponse(await handler(request, **ids))
         except (CanonicalError, WireError) as error:
-            refused = RelayError(400, "malformed", str(error))
+            failure = RelayError(400, "malformed", str(error))
         except RelayError as error:
-            refused = error
+            failure = error
         error_id = uuid.uuid4().hex
-        logger.info("room call refused: %s %s (%s)", refused.code, refused.message, error_id)
-        body = {"error_code": refused.code, "error_message": refused.message, "error_id": error_id}
-        return JsonResponse(body, status=refused.status)
+        logger.info("room call refused: %s %s (%s)", failure.code, failure.message, error_id)
+        body = {"error_code": failure.code, "error_message": failure.message, "error_id": error_id}
+        return JsonResponse(body, status=failure.status)
 
     return csrf_exempt(view)
 
 
 @_view
 async def create_room(request: HttpRequest) -> dict[str, Json]:
-    """Make a room, for whoever has the relay's token."""
+    """Create a room. The request must carry the relay's token."""
     _authorise(request)
     await _count("rooms", settings.QUORATE["ROOM_RATE"])
     fields = Fields(_body(request), "body")
@@ -59,40 +59,40 @@ async def create_room(request: HttpRequest) -> dict[str, Json]:
 
 @_view
 async def visit(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
-    """One call of a party (wire.room)."""
-    call = RoomCall.entering(str(room_id), _body(request))
+    """Join a party to a room, store its envelopes, and long-poll for the others' (`wire.room`)."""
+    room_request = RoomCall.entering(str(room_id), _body(request))
     key = services.room_key(room_id)
-    await _count(f"{key}:{call.party}", settings.QUORATE["ROOM_CALL_RATE"])
-    # Subscribed before the rows are read, so that no ring falls in between.
-    async with wakeups.subscribe(key) as doorbell:
-        news = await polling.wait(
-            await in_thread(lambda: services.visit(room_id=room_id, call=call)),
-            lambda: services.read(room_id=room_id, call=call),
-            caller=f"{key}:{call.party}",
-            doorbell=doorbell,
-            wait_ms=call.wait_ms,
+    await _count(f"{key}:{room_request.party}", settings.QUORATE["ROOM_CALL_RATE"])
+    # Subscribe before reading the rows, so that no notification is missed in between.
+    async with wakeups.subscribe(key) as subscription:
+        result = await polling.wait(
+            await in_thread(lambda: services.visit(room_id=room_id, call=room_request)),
+            lambda: services.read(room_id=room_id, call=room_request),
+            caller=f"{key}:{room_request.party}",
+            doorbell=subscription,
+            wait_ms=room_request.wait_ms,
         )
-    return news.known.to_json()
+    return result.known.to_json()
 
 
 @_view
 async def purpose(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
-    """What a room is for, before a party goes in; whoever has its id may ask."""
+    """Return a room's purpose, which a party checks before it joins. The room's id is enough to ask."""
     await _count(services.room_key(room_id), settings.QUORATE["ROOM_CALL_RATE"])
     return {"purpose": await in_thread(lambda: services.purpose_of(room_id=room_id))}
 
 
 async def health(request: HttpRequest) -> HttpResponse:
-    """200 while the process answers."""
+    """Return 200 as a liveness check."""
     return HttpResponse("ok\n", content_type="text/plain")
 
 
 def _authorise(request: HttpRequest) -> None:
     token = settings.QUORATE["RELAY_TOKEN"]
-    given = request.headers.get("Authorization", "")
+    authorization = request.headers.get("Authorization", "")
     if not token:
         raise RelayError(403, "rooms_not_offered", "this relay has no RELAY_TOKEN: it makes no rooms by HTTP")
-    if not hmac.compare_digest(given.encode(), f"Bearer {token}".encode()):
+    if not hmac.compare_digest(authorization.encode(), f"Bearer {token}".encode()):
         raise RelayError(401, "bad_token", "making a room needs the relay's token")
 
 

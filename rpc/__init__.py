@@ -1,2 +1,5 @@
-"""Tools that people have ask a vault to pay: by Ethereum's JSON-RPC (docs/ethereum.md), or for Solana by the
-API of a signer that they know (docs/solana.md)."""
+"""Compatible APIs through which existing blockchain software requests signatures from a vault.
+
+EVM clients use Ethereum's JSON-RPC (docs/ethereum.md). Solana signers use the transit API of HashiCorp Vault
+(docs/solana.md).
+"""

@@ -1,4 +1,4 @@
-"""Keys of tools in the admin, to look at, and what was asked for with them."""
+"""Read-only admin pages for RPC keys and the requests that were made with them."""
 
 from django.contrib import admin
 

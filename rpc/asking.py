@@ -1,4 +1,7 @@
-"""What tools ask for, and what comes of it: equal calls are one request, and pay once."""
+"""Submission of RPC requests as Sign requests, and their results.
+
+Identical RPC requests are deduplicated into one Sign request, so a client that retries pays only once.
+"""
 
 import json
 from collections.abc import Mapping
@@ -33,8 +36,11 @@ _AGAIN = "then run the same command again; it pays once."
 
 @dataclass(frozen=True)
 class Call:
-    """A call by a key, for its vault and the URL's chain. marker: an Idempotency-Key, which keeps equal
-    payments apart."""
+    """The context of an RPC request: the RPC key, which determines the vault, and the chain in the URL.
+
+    `Call.marker` is the Idempotency-Key header, with which a client distinguishes otherwise identical
+    payments.
+    """
 
     key: RpcKey
     chain_id: int
@@ -42,160 +48,184 @@ class Call:
 
     @property
     def place(self) -> str:
-        """The path that was called; Solana's has no chain."""
+        """Return the request's URL path for the audit log. The path for Solana has no chain id."""
         vault = self.key.vault_id
         return f"/rpc/{vault}/{self.chain_id}" if self.chain_id else f"/v1/transit/sign/{vault}"
 
-    def hash(self, *what: Any) -> str:
-        text = json.dumps([self.chain_id, self.marker, *what], sort_keys=True)
+    def hash(self, *parts: Any) -> str:
+        """Return the hash by which identical requests are recognized. `parts` describe the request."""
+        text = json.dumps([self.chain_id, self.marker, *parts], sort_keys=True)
         return sha256(text.encode()).hexdigest()
 
 
-def pay(call: Call, given: Mapping[str, Any]) -> Asked:
-    """The payment that was asked for, by this call or an equal one before. Raises RpcError."""
-    wanted = payment.read(given, call.chain_id)
-    sender = payment.account(call.key.vault, wanted.sender)
-    call_hash = call.hash("pay", sender.address, wanted.to.hex(), wanted.value, wanted.data.hex())
-    _free_nonces(call)
-    if joined := _open(call, call_hash):
-        return joined
-    batch = _filled(call, wanted, sender)
-    return _make(call, call_hash, batch, chain_id=call.chain_id, sender=sender.address, waits=True)
+def pay(context: Call, params: Mapping[str, Any]) -> Asked:
+    """Request a payment that the coordinator broadcasts (eth_sendTransaction). Raises `RpcError`.
+
+    If an identical request is still open, its record is returned instead of a new one.
+    """
+    requested = payment.read(params, context.chain_id)
+    sender = payment.account(context.key.vault, requested.sender)
+    call_hash = context.hash("pay", sender.address, requested.to.hex(), requested.value, requested.data.hex())
+    _free_nonces(context)
+    if duplicate := _open(context, call_hash):
+        return duplicate
+    batch = _filled(context, requested, sender)
+    return _make(context, call_hash, batch, chain_id=context.chain_id, sender=sender.address, waits=True)
 
 
-def sign_payment(call: Call, given: Mapping[str, Any]) -> Asked:
-    """The same of a payment that the tool sends itself, with its own nonce if it names one."""
-    wanted = payment.read(given, call.chain_id)
-    sender = payment.account(call.key.vault, wanted.sender)
-    nonce = payment.number(given, "nonce")
-    what = sender.address, wanted.to.hex(), wanted.value, wanted.data.hex(), nonce
-    call_hash = call.hash("sign a payment", *what)
-    joined = _open(call, call_hash)
-    if joined and nonce is None and _is_used(joined, sender.address):
-        _close(joined)
-        joined = None
-    return joined or _make(call, call_hash, _filled(call, wanted, sender, nonce))
+def sign_payment(context: Call, params: Mapping[str, Any]) -> Asked:
+    """Request the signature of a payment that the client broadcasts itself (eth_signTransaction).
+
+    The client's nonce is used if it gives one. Identical requests are deduplicated as in `pay`.
+    """
+    requested = payment.read(params, context.chain_id)
+    sender = payment.account(context.key.vault, requested.sender)
+    nonce = payment.number(params, "nonce")
+    parts = sender.address, requested.to.hex(), requested.value, requested.data.hex(), nonce
+    call_hash = context.hash("sign a payment", *parts)
+    duplicate = _open(context, call_hash)
+    if duplicate and nonce is None and _is_used(duplicate, sender.address):
+        _close(duplicate)
+        duplicate = None
+    return duplicate or _make(context, call_hash, _filled(context, requested, sender, nonce))
 
 
-def _is_used(asked: Asked, sender: str) -> bool:
-    """Whether a block has its nonce, so that the tool means another payment."""
-    if asked.request.state != State.SUCCEEDED:
+def _is_used(submission: Asked, sender: str) -> bool:
+    """Return whether the signed payment's nonce is mined, so that a repeated request means a new payment."""
+    if submission.request.state != State.SUCCEEDED:
         return False
-    ((_, signed, _),) = payments(intent_of(asked.request.intent))
+    ((_, signed, _),) = payments(intent_of(submission.request.intent))
     chain = Chain(signed.chain_id or 0)
     return signed.nonce < chain.number("eth_getTransactionCount", sender, "latest")
 
 
-def sign(call: Call, batch: Batch) -> Asked:
-    """The same of what is no payment of Ethereum. Raises RpcError for what hides what it stands for."""
+def sign(context: Call, batch: Batch) -> Asked:
+    """Request the signature of a message, or return the record of an identical open request.
+
+    Raises `RpcError` for a message that needs blind signing.
+    """
     if batch.opaque:
         raise RpcError(
             FORBIDDEN,
             f"This is {batch.opaque[0]}: nobody could read what it stands for. Ask for the signature of that"
             " itself; a transaction of a Safe is typed data (eth_signTypedData_v4).",
         )
-    call_hash = call.hash("sign", batch.to_json())
-    return _open(call, call_hash) or _make(call, call_hash, batch)
+    call_hash = context.hash("sign", batch.to_json())
+    return _open(context, call_hash) or _make(context, call_hash, batch)
 
 
-def _filled(call: Call, wanted: payment.Payment, sender: payment.Account, nonce: int | None = None) -> Batch:
-    """nonce: None for the next one, which no other payment may be waiting for."""
+def _filled(
+    context: Call, requested: payment.Payment, sender: payment.Account, nonce: int | None = None
+) -> Batch:
+    """Complete a payment with its nonce, gas and fees, and return the batch that signs it.
+
+    If `nonce` is None, the account's next nonce is used, and no other payment may be waiting for it.
+    """
     if nonce is None:
-        _leave_failed(call, sender.address)
-        _check_nobody_waits(call, sender.address)
-    # Asked outside of any transaction: it may take seconds.
-    message = payment.fill(wanted, sender.address, Chain(call.chain_id), nonce).encode()
+        _leave_failed(context, sender.address)
+        _check_nobody_waits(context, sender.address)
+    # The RPC provider is queried outside any database transaction, because it may take seconds.
+    message = payment.fill(requested, sender.address, Chain(context.chain_id), nonce).encode()
     return Batch(ECDSA, "", (), (Payload(EVM, message, sender.path),))
 
 
-def _open(call: Call, call_hash: str) -> Asked | None:
-    """What an equal call asked for, if this one joins it."""
-    # What has ended is remembered as long as an Idempotency-Key: what is paid every month is no repeat.
-    end = timezone.now() - timedelta(seconds=settings.QUORATE["IDEMPOTENCY_S"])
-    mine = Asked.objects.filter(vault=call.key.vault, call_hash=call_hash, closed_at=None)
-    ended = mine.filter(waits=False).exclude(request__state__in=OPEN_STATES)
-    ended.filter(Q(sent_at__lt=end) | Q(sent_at=None, request__updated_at__lt=end)).update(
+def _open(context: Call, call_hash: str) -> Asked | None:
+    """Return the record of an identical earlier request that this request should join, or None."""
+    # A finished request is remembered only as long as an Idempotency-Key, so that a monthly payment does not
+    # count as a retry.
+    cutoff = timezone.now() - timedelta(seconds=settings.QUORATE["IDEMPOTENCY_S"])
+    candidates = Asked.objects.filter(vault=context.key.vault, call_hash=call_hash, closed_at=None)
+    ended = candidates.filter(waits=False).exclude(request__state__in=OPEN_STATES)
+    ended.filter(Q(sent_at__lt=cutoff) | Q(sent_at=None, request__updated_at__lt=cutoff)).update(
         closed_at=timezone.now()
     )
-    asked = mine.select_related("request").first()
-    return asked if asked and _goes_on(call, asked) else None
+    submission = candidates.select_related("request").first()
+    return submission if submission and _goes_on(context, submission) else None
 
 
-def _goes_on(call: Call, asked: Asked) -> bool:
-    """Whether this call may join it. What the nodes could not sign they try again, as it was approved."""
-    if asked.request.state != State.FAILED or not asked.request.retryable:
+def _goes_on(context: Call, submission: Asked) -> bool:
+    """Return whether this request may join `submission`, and retry its Sign request if that has failed.
+
+    A failed Sign request is already approved, so the nodes only try to sign it again.
+    """
+    if submission.request.state != State.FAILED or not submission.request.retryable:
         return True
     try:
-        retry_request(actor=keys.actor_of(call.key), request=asked.request)
+        retry_request(actor=keys.actor_of(context.key), request=submission.request)
     except ServiceError:
-        asked.request.refresh_from_db()
-        # Unless an equal call was faster.
-        if asked.request.state == State.FAILED:
-            _close(asked)
+        submission.request.refresh_from_db()
+        # An identical concurrent request may already have retried it.
+        if submission.request.state == State.FAILED:
+            _close(submission)
             return False
     return True
 
 
-def _free_nonces(call: Call) -> None:
-    """Of payments that nobody will sign any more."""
-    mine = Asked.objects.filter(vault=call.key.vault, waits=True)
-    mine.exclude(request__state__in=(*OPEN_STATES, State.FAILED, State.SUCCEEDED)).update(waits=False)
-    mine.filter(request__state=State.FAILED, request__retryable=False).update(waits=False)
+def _free_nonces(context: Call) -> None:
+    """Release the nonces of the vault's payments that will never be signed."""
+    waiting = Asked.objects.filter(vault=context.key.vault, waits=True)
+    waiting.exclude(request__state__in=(*OPEN_STATES, State.FAILED, State.SUCCEEDED)).update(waits=False)
+    waiting.filter(request__state=State.FAILED, request__retryable=False).update(waits=False)
 
 
-def _leave_failed(call: Call, sender: str) -> None:
-    """Payments that the nodes could not sign keep no other one waiting. Nobody sends them any more."""
-    failed = Asked.objects.filter(vault=call.key.vault, chain_id=call.chain_id, sender=sender, waits=True)
+def _leave_failed(context: Call, sender: str) -> None:
+    """Close the sender's failed payments, so that they block no other payment and are never broadcast."""
+    failed = Asked.objects.filter(
+        vault=context.key.vault, chain_id=context.chain_id, sender=sender, waits=True
+    )
     failed.filter(request__state=State.FAILED).update(waits=False, closed_at=timezone.now())
 
 
-def _check_nobody_waits(call: Call, sender: str) -> None:
-    """Raises RpcError where another payment may still take the next nonce.
+def _check_nobody_waits(context: Call, sender: str) -> None:
+    """Raise `RpcError` if another payment of the sender may still take the next nonce.
 
-    Rejected, it would leave a gap that stops all later ones.
+    If that payment were rejected, it would leave a nonce gap that blocks all later payments.
     """
-    waiting = Asked.objects.filter(vault=call.key.vault, chain_id=call.chain_id, sender=sender, waits=True)
+    waiting = Asked.objects.filter(
+        vault=context.key.vault, chain_id=context.chain_id, sender=sender, waits=True
+    )
     if first := waiting.select_related("request").first():
         raise _waits(first, f"Another payment of {sender} comes first")
 
 
-def _make(call: Call, call_hash: str, batch: Batch, **more: Any) -> Asked:
-    vault = call.key.vault
-    wish = Wish(
-        actor=keys.actor_of(call.key),
+def _make(context: Call, call_hash: str, batch: Batch, **fields: Any) -> Asked:
+    """Create the Sign request for `batch` and its record. `fields` are additional fields of the record."""
+    vault = context.key.vault
+    params = Wish(
+        actor=keys.actor_of(context.key),
         vault=vault,
         type=RequestType.SIGN,
         target_group_id="",
-        description=f"Asked for with the key of {call.key.name}",
+        description=f"Asked for with the key of {context.key.name}",
         batch=batch,
     )
     try:
         with transaction.atomic():
             return Asked.objects.create(
-                vault=vault, request=create_request(wish), call_hash=call_hash, **more
+                vault=vault, request=create_request(params), call_hash=call_hash, **fields
             )
     except ServiceError as error:
         if denials.is_denial(error):
-            denials.write(wish.actor, f"POST {call.place}", error)
+            denials.write(params.actor, f"POST {context.place}", error)
         raise of_service(error) from None
     except IntegrityError:
-        # An equal call was faster, or another payment of the same account.
-        if joined := _open(call, call_hash):
-            return joined
-        _check_nobody_waits(call, more.get("sender", ""))
+        # An identical request, or another payment from the same account, won the race.
+        if duplicate := _open(context, call_hash):
+            return duplicate
+        _check_nobody_waits(context, fields.get("sender", ""))
         raise
 
 
-def is_signed(asked: Asked) -> bool:
-    """Raises RpcError if it never will be."""
-    asked.refresh_from_db()
-    request = asked.request
+def is_signed(submission: Asked) -> bool:
+    """Return whether the Sign request has succeeded. Raises `RpcError` if it never will."""
+    submission.refresh_from_db()
+    request = submission.request
     if request.state in OPEN_STATES or request.retryable:
         return False
     if request.state == State.SUCCEEDED:
         return True
-    # Told once: the same command asks anew.
-    _close(asked)
+    # The failure is reported only once. Running the same command again creates a new request.
+    _close(submission)
     if request.state == State.REJECTED:
         raise RpcError(REJECTED, f"User denied: request {request.id} was rejected. {request_url(request)}")
     raise RpcError(
@@ -203,55 +233,61 @@ def is_signed(asked: Asked) -> bool:
     )
 
 
-def outcome(asked: Asked) -> str | None:
-    """A payment's hash, or what was signed; None while there is none. Raises RpcError at its end."""
-    if not is_signed(asked):
+def outcome(submission: Asked) -> str | None:
+    """Return a payment's transaction hash or the signed data, or None while the result is pending.
+
+    A signed payment is broadcast if that has not happened yet. Raises `RpcError` if the request has failed
+    for good.
+    """
+    if not is_signed(submission):
         return None
-    if not asked.chain_id:
-        (made,) = sending.signed(asked).values()
-        return f"0x{made}"
+    if not submission.chain_id:
+        (signed_hex,) = sending.signed(submission).values()
+        return f"0x{signed_hex}"
     try:
-        if not asked.sent_at and not asked.error:
-            sending.send(asked)
-        sent = sending.taken(asked)
+        if not submission.sent_at and not submission.error:
+            sending.send(submission)
+        sent = sending.taken(submission)
     except Away:
         return None
-    if asked.error:
-        _close(asked)
-        raise RpcError(FORBIDDEN, f"The chain's node refuses the signed payment: {asked.error}")
-    if not sending.pays_the_same(asked, sent):
-        _close(asked)
+    if submission.error:
+        _close(submission)
+        raise RpcError(FORBIDDEN, f"The chain's node refuses the signed payment: {submission.error}")
+    if not sending.pays_the_same(submission, sent):
+        _close(submission)
         raise RpcError(REJECTED, f"User denied: it was called off by request {sent.request_id}.")
     return sent.transaction_hash
 
 
-def still_waits(asked: Asked) -> RpcError:
-    """What a tool is told that cannot wait any longer."""
-    request = asked.request
+def still_waits(submission: Asked) -> RpcError:
+    """Return the error that tells a client that its request is still pending, and what to do next."""
+    request = submission.request
     if request.state == State.SUCCEEDED:
         return RpcError(WAITS, f"Signed, but the chain's node does not answer: wait, {_AGAIN}")
     if request.state == State.AWAITING_APPROVAL:
-        return _waits(asked, "Waits for approval")
+        return _waits(submission, "Waits for approval")
     why = f"could not sign it ({request.state_reason})" if request.state == State.FAILED else "are at it"
     text = f"Request {request.id} is approved, and the holders' nodes {why}: see that they run, {_AGAIN}"
     return RpcError(WAITS, f"{text} {request_url(request)}")
 
 
-def _waits(asked: Asked, why: str) -> RpcError:
-    request = asked.request
+def _waits(submission: Asked, reason: str) -> RpcError:
+    request = submission.request
     batch = intent_of(request.intent).sign
     notes = [*lasting.notes(batch)] if batch else []
-    act = "Make it with one, then ask again." if lasting.LAPSES in notes else f"Approve it, {_AGAIN}"
-    return RpcError(WAITS, " ".join([f"{why}: request {request.id}.", *notes, act, request_url(request)]))
+    advice = "Make it with one, then ask again." if lasting.LAPSES in notes else f"Approve it, {_AGAIN}"
+    return RpcError(
+        WAITS, " ".join([f"{reason}: request {request.id}.", *notes, advice, request_url(request)])
+    )
 
 
-def learnt(call: Call, transaction_hash: str) -> None:
-    """A tool has seen that a payment was mined: the next equal call is another one."""
-    sent = Asked.objects.filter(vault=call.key.vault, transaction_hash=transaction_hash.lower())
-    for asked in sent.select_related("request"):
-        for each in sending.origins(asked):
-            _close(each)
+def learnt(context: Call, transaction_hash: str) -> None:
+    """Close a payment whose receipt a client has seen, so that an identical request is a new payment."""
+    sent = Asked.objects.filter(vault=context.key.vault, transaction_hash=transaction_hash.lower())
+    for submission in sent.select_related("request"):
+        for original in sending.origins(submission):
+            _close(original)
 
 
-def _close(asked: Asked) -> None:
-    Asked.objects.filter(pk=asked.pk, closed_at=None).update(closed_at=timezone.now(), waits=False)
+def _close(submission: Asked) -> None:
+    Asked.objects.filter(pk=submission.pk, closed_at=None).update(closed_at=timezone.now(), waits=False)

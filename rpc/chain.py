@@ -1,4 +1,4 @@
-"""Nodes of Ethereum and chains like it that the site's operator named; callers cannot name any."""
+"""A JSON-RPC client for the EVM providers that the operator configured. API clients cannot choose the URL."""
 
 import json
 import logging
@@ -19,11 +19,11 @@ _MAX_ANSWER = 16 * 1024 * 1024
 
 
 class Away(RpcError):
-    """The node gave no answer: later it may."""
+    """The RPC provider did not respond. A later attempt may succeed."""
 
 
 class Chain:
-    """chain_id: of which the operator has a node. Raises RpcError where not."""
+    """A client for the RPC provider of one chain. Raises `RpcError` if none is configured for `chain_id`."""
 
     def __init__(self, chain_id: int) -> None:
         self.id = chain_id
@@ -35,26 +35,32 @@ class Chain:
             )
 
     def ask(self, method: str, parameters: Sequence[Any] = ()) -> Any:
-        """Raises Away, and the node's own error as it stands."""
+        """Call a JSON-RPC method and return its result.
+
+        Raises `Away` if no valid response arrives, and `RpcError` with the provider's own code and message if
+        it returns an error.
+        """
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
         try:
             with closing(self._send(body)) as response:
                 content = b""
-                for part in response.iter_bytes():
-                    content += part
+                for chunk in response.iter_bytes():
+                    content += chunk
                     if len(content) > _MAX_ANSWER:
                         raise RpcError(INTERNAL, "The answer of the chain's node is too large: ask for less.")
-            answer = json.loads(content)
-            refused = answer.get("error")
+            body_json = json.loads(content)
+            provider_error = body_json.get("error")
         except (httpx2.HTTPError, httpx2.InvalidURL, ValueError, AttributeError) as error:
-            # Not its text: the address may hold the operator's password.
+            # The error's text is not logged, because the URL in it may contain the operator's password.
             logger.warning("the node of chain %d: %s", self.id, type(error).__name__)
             raise Away(INTERNAL, f"The site's node of chain {self.id} does not answer.") from None
-        if refused:
+        if provider_error:
             raise RpcError(
-                int(refused.get("code", INTERNAL)), str(refused.get("message", "")), refused.get("data")
+                int(provider_error.get("code", INTERNAL)),
+                str(provider_error.get("message", "")),
+                provider_error.get("data"),
             )
-        return answer.get("result")
+        return body_json.get("result")
 
     def _send(self, body: dict[str, Any]) -> httpx2.Response:
         """Send a request, and again if the provider closed the connection just as it was reused.
@@ -68,10 +74,11 @@ class Chain:
             return _client().send(request, stream=True)
 
     def number(self, method: str, *parameters: Any) -> int:
+        """Call a JSON-RPC method whose result is a hex quantity, and return it as an integer."""
         return int(self.ask(method, parameters), 16)
 
 
 @lru_cache(maxsize=1)
 def _client() -> httpx2.Client:
-    """Follows no redirect: only where the operator said."""
+    """Return the shared HTTP client. It follows no redirects, so it reaches only the configured URLs."""
     return httpx2.Client(timeout=_TIMEOUT_S, follow_redirects=False)

@@ -1,7 +1,7 @@
-"""Errors that Ethereum's tools show to people, and neither repeat nor hide.
+"""JSON-RPC errors, with codes that Ethereum clients show to the user instead of retrying or hiding them.
 
-Tried with web3.py, ethers, viem and cast: they repeat a call after -32000, -32005 and any HTTP
-status that says "later", and show the text of no other status than 200.
+This was tested with web3.py, ethers, viem and cast. They retry after the codes -32000 and -32005 and after
+any HTTP status that suggests a retry. They show the error text only with status 200.
 """
 
 from typing import Any
@@ -9,16 +9,16 @@ from typing import Any
 from vaults.errors import ErrorCode, ServiceError
 
 INVALID_REQUEST, NO_METHOD, INVALID_PARAMS, INTERNAL = -32600, -32601, -32602, -32603
-# EIP-1474: the resource is not available.
+# "Resource unavailable" in EIP-1474.
 WAITS = -32002
-# The same: a limit is reached, so the tool shall ask again.
+# "Limit exceeded" in EIP-1474, after which the client should retry.
 TOO_MANY = -32005
-# EIP-1193.
+# The provider errors of EIP-1193.
 REJECTED, FORBIDDEN, NO_CHAIN = 4001, 4100, 4901
 
 
 class RpcError(Exception):
-    """What a call is answered instead of a result."""
+    """A JSON-RPC error, which is returned in place of a result."""
 
     def __init__(self, code: int, message: str, data: Any = None) -> None:
         super().__init__(message)
@@ -31,6 +31,6 @@ class RpcError(Exception):
 
 
 def of_service(error: ServiceError) -> RpcError:
-    """What the API answers for the same, in this form."""
-    wrong = error.code in (ErrorCode.INVALID, ErrorCode.MISSING)
-    return RpcError(INVALID_PARAMS if wrong else FORBIDDEN, error.message)
+    """Convert a `ServiceError` to the JSON-RPC error with the same message."""
+    is_invalid = error.code in (ErrorCode.INVALID, ErrorCode.MISSING)
+    return RpcError(INVALID_PARAMS if is_invalid else FORBIDDEN, error.message)

@@ -1,4 +1,4 @@
-"""Keys of tools: made, taken back, and known again."""
+"""Creation, revocation, authentication and rate limiting of RPC keys."""
 
 import secrets
 import uuid
@@ -26,29 +26,29 @@ _SECRET_BYTES = 32
 
 @dataclass(frozen=True)
 class MadeKey:
-    """secret: shown once and kept nowhere."""
+    """A newly created RPC key with its `secret`, which is shown once and never stored."""
 
     key: RpcKey
     secret: str = field(repr=False)
 
     @property
     def token(self) -> str:
-        """KEY:SECRET, as calls name it."""
+        """Return the credential in the form that clients send: KEY:SECRET."""
         return f"{self.key.id}:{self.secret}"
 
     def url(self, chain_id: int) -> str:
-        """What tools take for the address of a node of this chain."""
-        site = urlsplit(settings.QUORATE["SITE_URL"])
-        return f"{site.scheme}://{self.token}@{site.netloc}/rpc/{self.key.vault_id}/{chain_id}"
+        """Return the RPC URL for this chain, with the credential in it, to configure in a client."""
+        base_url = urlsplit(settings.QUORATE["SITE_URL"])
+        return f"{base_url.scheme}://{self.token}@{base_url.netloc}/rpc/{self.key.vault_id}/{chain_id}"
 
 
 def make_key(
     *, actor: Actor, vault: Vault, name: str, owner: Member | None = None, expires_at: datetime | None = None
 ) -> MadeKey:
-    """Create a key. Raises ServiceError 2006 for a bad name, owner or expiry.
+    """Create an RPC key. Raises `ServiceError` 2006 for an invalid name, owner or expiry.
 
-    owner: by default the acting member, or else the organisation's first active administrator. A key has no
-    owner only if the organisation has no such person.
+    `owner` defaults to the acting member, or else to the organisation's first active administrator. A key has
+    no owner only if the organisation has no such person.
     """
     name, secret = read_name(name, field="name", max_length=30), secrets.token_hex(_SECRET_BYTES)
     owner = owner or actor.member or _first_administrator(vault)
@@ -76,7 +76,7 @@ def _first_administrator(vault: Vault) -> Member | None:
 
 
 def revoke_key(*, actor: Actor, key: RpcKey) -> None:
-    """Make it useless from now on. Raises ServiceError 2029 when it is revoked already."""
+    """Revoke an RPC key at once. Raises `ServiceError` 2029 if it is already revoked."""
     with transaction.atomic():
         if not RpcKey.objects.filter(pk=key.pk, revoked_at=None).update(revoked_at=timezone.now()):
             raise wrong_state("the key is revoked already")
@@ -84,7 +84,7 @@ def revoke_key(*, actor: Actor, key: RpcKey) -> None:
 
 
 def basic(authorization: str) -> str:
-    """The token in a header of HTTP Basic, "" where there is none."""
+    """Return the credential in an HTTP Basic Authorization header, or "" if there is none."""
     scheme, _, text = authorization.partition(" ")
     try:
         return b64decode(text, validate=True).decode() if scheme.lower() == "basic" else ""
@@ -92,18 +92,21 @@ def basic(authorization: str) -> str:
         return ""
 
 
-def key_of(token: str, vault_id: uuid.UUID, needed: str) -> RpcKey:
-    """Whose token it is, if it is one for this vault. needed: where it belongs. Raises RpcError."""
+def key_of(token: str, vault_id: uuid.UUID, usage_hint: str) -> RpcKey:
+    """Return the vault's RPC key for `token`. Raises `RpcError` unless the key is valid and usable.
+
+    `usage_hint` tells the client in the error message where the token belongs.
+    """
     name, _, secret = token.partition(":")
     try:
         key_id = uuid.UUID(name)
     except ValueError:
-        raise RpcError(FORBIDDEN, f"A key is missing: {needed}") from None
+        raise RpcError(FORBIDDEN, f"A key is missing: {usage_hint}") from None
     rows = RpcKey.objects.select_related("vault__organisation", "owner__user")
     key = rows.filter(pk=key_id, vault=vault_id).first()
-    # Compared in any case: the time that it takes tells nobody which keys there are.
-    known = compare_digest(key.secret_hash if key else "", _hash(secret))
-    if key is None or not known or key.revoked_at is not None:
+    # The hash is compared even for an unknown key, so that timing does not reveal which keys exist.
+    secret_matches = compare_digest(key.secret_hash if key else "", _hash(secret))
+    if key is None or not secret_matches or key.revoked_at is not None:
         raise RpcError(FORBIDDEN, "The key is unknown, revoked or of another vault.")
     if key.expires_at is not None and key.expires_at <= timezone.now():
         raise RpcError(FORBIDDEN, "The key has expired: ask an administrator for a new one.")
@@ -113,7 +116,10 @@ def key_of(token: str, vault_id: uuid.UUID, needed: str) -> RpcKey:
 
 
 def seconds_to_wait(key: RpcKey) -> int:
-    """Before its next call, as for API keys."""
+    """Count one request against the key's rate limit, and return the seconds to wait, or 0.
+
+    The limit is the same as for API keys.
+    """
     per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
     return rates.take(f"rpc:{key.id}", per_second=per_second, burst=burst)
 

@@ -1,4 +1,4 @@
-"""The methods of JSON-RPC that are answered here, and those that are passed on to the chain's node."""
+"""The supported JSON-RPC methods: those that are handled here, and those that are proxied to the provider."""
 
 import json
 from collections.abc import Callable, Mapping
@@ -15,7 +15,7 @@ from wire.batch import EVM_TYPED, RAW, Batch, Payload
 from wire.chains import evm_text
 from wire.schemes import ECDSA
 
-# None of them changes anything, or tells of the node itself.
+# These methods are read-only and reveal nothing about the RPC provider itself.
 _PASSED_ON = frozenset({
     "eth_blobBaseFee", "eth_blockNumber", "eth_call", "eth_createAccessList", "eth_estimateGas",
     "eth_feeHistory", "eth_gasPrice", "eth_getBalance", "eth_getBlockByHash", "eth_getBlockByNumber",
@@ -28,54 +28,54 @@ _PASSED_ON = frozenset({
 Parameters = list[Any]
 
 
-def answer(call: Call, method: str, parameters: Parameters) -> Any:
-    """The result, or what was Asked for and has to be waited for. Raises RpcError."""
+def answer(context: Call, method: str, parameters: Parameters) -> Any:
+    """Run a JSON-RPC method, and return its result or an `Asked` record to wait for. Raises `RpcError`."""
     if method in _OWN:
-        needed, act = _OWN[method]
-        if len(parameters) < needed:
-            raise RpcError(INVALID_PARAMS, f"{method} needs {needed} parameters")
-        return act(call, parameters)
+        required, handler = _OWN[method]
+        if len(parameters) < required:
+            raise RpcError(INVALID_PARAMS, f"{method} needs {required} parameters")
+        return handler(context, parameters)
     if method not in _PASSED_ON:
         raise RpcError(NO_METHOD, f"{method} does not exist here")
-    result = Chain(call.chain_id).ask(method, parameters)
+    result = Chain(context.chain_id).ask(method, parameters)
     if method == "eth_getTransactionReceipt" and result:
-        asking.learnt(call, str(parameters[0]))
+        asking.learnt(context, str(parameters[0]))
     return result
 
 
-def _accounts(call: Call, _: Parameters) -> list[str]:
-    return [each.address for each in payment.accounts(call.key.vault, DEFAULT_COUNT)]
+def _accounts(context: Call, _: Parameters) -> list[str]:
+    return [each.address for each in payment.accounts(context.key.vault, DEFAULT_COUNT)]
 
 
-def _personal_sign(call: Call, parameters: Parameters) -> Asked:
-    return _sign_text(call, parameters[0], parameters[1])
+def _personal_sign(context: Call, parameters: Parameters) -> Asked:
+    return _sign_text(context, parameters[0], parameters[1])
 
 
-def _sign(call: Call, parameters: Parameters) -> Asked:
-    return _sign_text(call, parameters[1], parameters[0])
+def _sign(context: Call, parameters: Parameters) -> Asked:
+    return _sign_text(context, parameters[1], parameters[0])
 
 
-def _sign_text(call: Call, text: Any, address: Any) -> Asked:
-    """text: hex after 0x, else as it stands."""
+def _sign_text(context: Call, text: Any, address: Any) -> Asked:
+    """Request the EIP-191 signature of `text`, which is hex if it starts with 0x and plain text otherwise."""
     if not isinstance(text, str):
         raise RpcError(INVALID_PARAMS, "the message must be text")
     data = payment.content(text, "message") if text.startswith("0x") else text.encode()
-    return _signed(call, RAW, evm_text(data), address, "keccak256")
+    return _signed(context, RAW, evm_text(data), address, "keccak256")
 
 
-def _sign_typed(call: Call, parameters: Parameters) -> Asked:
-    """Some send the document as an object, others as its text."""
+def _sign_typed(context: Call, parameters: Parameters) -> Asked:
+    """Request the signature of EIP-712 typed data, which clients send as an object or as a JSON string."""
     document = parameters[1]
     text = document if isinstance(document, str) else json.dumps(document)
-    return _signed(call, EVM_TYPED, text.encode(), parameters[0])
+    return _signed(context, EVM_TYPED, text.encode(), parameters[0])
 
 
-def _signed(call: Call, kind: str, data: bytes, address: Any, hash: str = "") -> Asked:
-    path = payment.account(call.key.vault, str(address)).path
-    return asking.sign(call, Batch(ECDSA, hash, (), (Payload(kind, data, path),)))
+def _signed(context: Call, kind: str, data: bytes, address: Any, hash: str = "") -> Asked:
+    path = payment.account(context.key.vault, str(address)).path
+    return asking.sign(context, Batch(ECDSA, hash, (), (Payload(kind, data, path),)))
 
 
-# How many parameters each needs, and what answers it.
+# The number of required parameters and the handler of each method.
 _OWN: Mapping[str, tuple[int, Callable[[Call, Parameters], Any]]] = {
     "eth_accounts": (0, _accounts),
     "eth_requestAccounts": (0, _accounts),

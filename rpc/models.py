@@ -1,5 +1,7 @@
-"""Keys of tools, and what was asked for with them. Changed by rpc.keys, rpc.asking and
-rpc.sending only."""
+"""Models for RPC keys and the requests that were made with them.
+
+Only `rpc.keys`, `rpc.asking` and `rpc.sending` change them.
+"""
 
 import uuid
 from typing import ClassVar
@@ -13,11 +15,11 @@ from vaults.models import Member, Vault
 
 
 class RpcKey(models.Model):
-    """May ask one vault for signatures, and do nothing else.
+    """A credential that may request signatures from one vault, and can do nothing else.
 
-    secret_hash: SHA-256 of a secret that was made here, hex. Unlike the signature of an API key it could be
-    sent again by whoever reads it, so it is no API key. owner: the key stops working while this member's
-    account is disabled; keys from before 0.3.0 have none.
+    `secret_hash` is the SHA-256 of a secret that the coordinator generated, in hex. Anybody who sees the
+    secret can reuse it, unlike a request signature, which is why this is not an API key. The key does not
+    work while the account of its `owner` is disabled. Keys from before 0.3.0 have no owner.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -36,12 +38,16 @@ class RpcKey(models.Model):
 
 
 class Asked(models.Model):
-    """Something that a tool asked for, which equal calls join.
+    """The record of an RPC request and its Sign request. Identical RPC requests share one record.
 
-    call_hash: of what makes two calls equal; chain_id, sender: of a payment, else 0 and ""; transaction_hash:
-    once it is signed, 0x...; sent_at: since when a node of Ethereum has it; error: why none takes it;
-    look_at: when to ask for its receipt again; waits: whether its nonce may still be nobody's; closed_at:
-    since when an equal call is another one.
+    * `call_hash` is equal for identical RPC requests.
+    * `chain_id` and `sender` are set for a payment that the coordinator broadcasts, and are 0 and ""
+      otherwise.
+    * `transaction_hash` (0x...) is set once the signed payment has been submitted to the RPC provider.
+    * `sent_at` is when the provider accepted the payment, and `error` is why it refused.
+    * `look_at` is when to poll for the receipt next.
+    * `waits` means that the payment has reserved the sender's next nonce and has not been broadcast yet.
+    * `closed_at` is the time from which an identical RPC request counts as a new request.
     """
 
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="+")

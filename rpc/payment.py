@@ -1,4 +1,4 @@
-"""A payment as tools ask for it, and the transaction that becomes of it: what they leave out is filled in."""
+"""Parsing of JSON-RPC transaction objects, and filling in the nonce, gas and fees that a client omitted."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -13,7 +13,8 @@ from wire.address_list import MAX_COUNT, Wanted
 from wire.effects.ethereum import Transaction
 from wire.fields import WireError
 
-# A payment waits for people: the fee of a block can triple meanwhile. What is not needed is not taken.
+# The base fee can triple while a payment waits for approval. The unused part of the maximum fee is not
+# charged.
 _BASE_FEES = 3
 _USUAL_TIP = 10**9
 _LEGACY, _LISTED, _USUAL = range(3)
@@ -25,13 +26,18 @@ _KNOWN = {
 
 @dataclass(frozen=True)
 class Account:
+    """An EVM address of the vault, with its derivation path."""
+
     path: tuple[int, ...]
     address: str
 
 
 @dataclass(frozen=True)
 class Payment:
-    """sender: as given, "" for the vault's first address; the rest None where the tool left it out."""
+    """A transaction as the client requested it.
+
+    `sender` is "" for the vault's first address. `gas`, `fee` and `tip` are None if the client omitted them.
+    """
 
     sender: str
     to: bytes
@@ -43,35 +49,39 @@ class Payment:
     access_list: tuple[Any, ...]
 
 
-def read(given: Any, chain_id: int) -> Payment:
-    """Raises RpcError naming what cannot be read, and for another chain than the URL's."""
-    if not isinstance(given, dict):
+def read(params: Any, chain_id: int) -> Payment:
+    """Parse the transaction object of a JSON-RPC request.
+
+    Raises `RpcError` for an invalid or unknown field, or for a chain id other than the URL's `chain_id`.
+    """
+    if not isinstance(params, dict):
         raise _wrong("a transaction is an object")
-    given = {name: value for name, value in given.items() if value is not None}
-    if unknown := set(given) - _KNOWN:
+    params = {name: value for name, value in params.items() if value is not None}
+    if unknown := set(params) - _KNOWN:
         raise _wrong(f"nobody here knows what {', '.join(sorted(unknown))} would do")
-    if (named := number(given, "chainId")) not in (None, chain_id):
-        raise _wrong(f"it is for chain {named}, the URL is for chain {chain_id}")
-    if number(given, "type") not in (None, _LEGACY, _LISTED, _USUAL):
+    if (requested_chain := number(params, "chainId")) not in (None, chain_id):
+        raise _wrong(f"it is for chain {requested_chain}, the URL is for chain {chain_id}")
+    if number(params, "type") not in (None, _LEGACY, _LISTED, _USUAL):
         raise _wrong("type: only transactions of types 0, 1 and 2 are made here")
-    data, also = (content(given.get(name, "0x"), name) for name in ("data", "input"))
-    if data and also and data != also:
+    data, input_data = (content(params.get(name, "0x"), name) for name in ("data", "input"))
+    if data and input_data and data != input_data:
         raise _wrong("data and input differ")
-    fees = (number(given, name) for name in ("maxFeePerGas", "gasPrice"))
+    fees = (number(params, name) for name in ("maxFeePerGas", "gasPrice"))
     return Payment(
-        sender=str(given.get("from", "")),
-        to=content(given.get("to", "0x"), "to", 0, 20),
-        value=number(given, "value") or 0,
-        data=data or also,
-        gas=number(given, "gas"),
+        sender=str(params.get("from", "")),
+        to=content(params.get("to", "0x"), "to", 0, 20),
+        value=number(params, "value") or 0,
+        data=data or input_data,
+        gas=number(params, "gas"),
         fee=next((each for each in fees if each is not None), None),
-        tip=number(given, "maxPriorityFeePerGas"),
-        access_list=_access_list(given.get("accessList", ())),
+        tip=number(params, "maxPriorityFeePerGas"),
+        access_list=_access_list(params.get("accessList", ())),
     )
 
 
-def number(given: Mapping[str, Any], name: str) -> int | None:
-    value = given.get(name)
+def number(params: Mapping[str, Any], name: str) -> int | None:
+    """Return the field `name` as an integer, or None if it is absent. Strings are parsed as hex."""
+    value = params.get(name)
     try:
         return None if value is None else int(value, 16) if isinstance(value, str) else int(value)
     except (TypeError, ValueError):
@@ -79,16 +89,16 @@ def number(given: Mapping[str, Any], name: str) -> int | None:
 
 
 def content(value: Any, name: str, *sizes: int) -> bytes:
-    """Of hex with 0x before it. Raises RpcError; sizes: that it may have."""
+    """Parse hex with the prefix 0x. Raises `RpcError`, also if `sizes` are given and none of them fits."""
     try:
         if not value.startswith("0x"):
             raise ValueError
-        found = bytes.fromhex(value[2:])
+        data = bytes.fromhex(value[2:])
     except (AttributeError, ValueError):
         raise _wrong(f"{name}: must be hex after 0x") from None
-    if sizes and len(found) not in sizes:
+    if sizes and len(data) not in sizes:
         raise _wrong(f"{name}: must have {max(sizes)} bytes")
-    return found
+    return data
 
 
 def _access_list(value: Any) -> tuple[Any, ...]:
@@ -105,16 +115,19 @@ def _access_list(value: Any) -> tuple[Any, ...]:
 
 
 def accounts(vault: Vault, count: int) -> list[Account]:
-    """The vault's first addresses. Raises RpcError where it has no key for them."""
+    """Return the vault's first `count` EVM accounts. Raises `RpcError` if the vault has no key for them."""
     try:
-        found = addresses(vault, Wanted(chain="eth", count=count))["addresses"]
+        entries = addresses(vault, Wanted(chain="eth", count=count))["addresses"]
     except WireError as error:
         raise _wrong(error.message) from None
-    return [Account(parse_path(each["path"]), each["address"]) for each in found]
+    return [Account(parse_path(each["path"]), each["address"]) for each in entries]
 
 
 def account(vault: Vault, address: str) -> Account:
-    """That of an address in any case, "" for the first. Raises RpcError for one that is not the vault's."""
+    """Return the vault's account with this address in any letter case, or its first account for "".
+
+    Raises `RpcError` if the address is not among the vault's first `MAX_COUNT` addresses.
+    """
     for count in (1, MAX_COUNT):
         for each in accounts(vault, count):
             if address.lower() in ("", each.address.lower()):
@@ -122,27 +135,35 @@ def account(vault: Vault, address: str) -> Account:
     raise _wrong(f"from: {address[:42]} is none of this vault's first {MAX_COUNT} addresses")
 
 
-def fill(asked: Payment, sender: str, chain: Chain, nonce: int | None = None) -> Transaction:
-    """Raises RpcError, also the node's own where the payment would fail."""
-    # The tool's own is for what it sends itself: cast takes that of the last block, and would replace what
-    # waits to be mined.
+def fill(requested: Payment, sender: str, provider: Chain, nonce: int | None = None) -> Transaction:
+    """Build the transaction, with the nonce, gas and fees completed from the RPC provider.
+
+    Raises `RpcError`, which is the provider's own error if the gas estimate shows that the payment would
+    fail.
+    """
+    # The client's nonce is used only for payments that it broadcasts itself. The client cast takes the nonce
+    # from the latest block, and would replace a transaction that is waiting to be mined.
     if nonce is None:
-        nonce = chain.number("eth_getTransactionCount", sender, "pending")
-    gas = asked.gas if asked.gas is not None else chain.number("eth_estimateGas", _as_call(asked, sender))
-    base = (chain.ask("eth_getBlockByNumber", ["latest", False]) or {}).get("baseFeePerGas")
-    rest = (gas, asked.to, asked.value, asked.data, chain.id)
-    if base is None:
-        price = max(asked.fee or 0, chain.number("eth_gasPrice"))
-        type = _LISTED if asked.access_list else _LEGACY
-        return Transaction(type, nonce, price, *rest, access_list=asked.access_list)
-    tip = _USUAL_TIP if asked.tip is None else asked.tip
-    fee = max(asked.fee or 0, _BASE_FEES * int(base, 16) + tip)
-    return Transaction(_USUAL, nonce, fee, *rest, tip=tip, access_list=asked.access_list)
+        nonce = provider.number("eth_getTransactionCount", sender, "pending")
+    gas = (
+        requested.gas
+        if requested.gas is not None
+        else provider.number("eth_estimateGas", _as_call(requested, sender))
+    )
+    base_fee = (provider.ask("eth_getBlockByNumber", ["latest", False]) or {}).get("baseFeePerGas")
+    common_fields = (gas, requested.to, requested.value, requested.data, provider.id)
+    if base_fee is None:
+        price = max(requested.fee or 0, provider.number("eth_gasPrice"))
+        type = _LISTED if requested.access_list else _LEGACY
+        return Transaction(type, nonce, price, *common_fields, access_list=requested.access_list)
+    tip = _USUAL_TIP if requested.tip is None else requested.tip
+    fee = max(requested.fee or 0, _BASE_FEES * int(base_fee, 16) + tip)
+    return Transaction(_USUAL, nonce, fee, *common_fields, tip=tip, access_list=requested.access_list)
 
 
-def _as_call(asked: Payment, sender: str) -> dict[str, str]:
-    to = {"to": f"0x{asked.to.hex()}"} if asked.to else {}
-    return {"from": sender, "value": hex(asked.value), "data": f"0x{asked.data.hex()}", **to}
+def _as_call(requested: Payment, sender: str) -> dict[str, str]:
+    to = {"to": f"0x{requested.to.hex()}"} if requested.to else {}
+    return {"from": sender, "value": hex(requested.value), "data": f"0x{requested.data.hex()}", **to}
 
 
 def _wrong(message: str) -> RpcError:

@@ -1,6 +1,7 @@
-"""Signed payments on their way: given to a node of their chain, and followed until a block has them.
+"""Broadcasting of signed EVM payments, and polling for their receipts until they are mined.
 
-Each step is told once, on the request's timeline and to webhooks, whoever notices it first.
+Each step is recorded exactly once on the request's timeline and as a webhook event, by whichever process
+notices it first.
 """
 
 from collections.abc import Iterator
@@ -24,110 +25,120 @@ from wire.slots import payments
 
 _ACTOR = Actor.system("ethereum")
 _BATCH = 100
-# Nodes forget what no block takes.
+# Polling stops after this time, because providers drop transactions that are not mined.
 _FOLLOWED = timedelta(days=7)
 
 
-def signed(asked: Asked) -> dict[str, str]:
-    """What the request's signature was made for."""
-    (made,) = signatures.signed(asked.request, signatures.represent(asked.request))
-    return made
+def signed(submission: Asked) -> dict[str, str]:
+    """Return the signed transaction or wallet signature of the submission's Sign request."""
+    (output,) = signatures.signed(submission.request, signatures.represent(submission.request))
+    return output
 
 
-def send(asked: Asked) -> None:
-    """Give the signed payment to a node of its chain; harmless if somebody does so at the same time.
+def send(submission: Asked) -> None:
+    """Broadcast a signed payment, and record whether the RPC provider accepted it.
 
-    Raises Away where it cannot be reached.
+    Concurrent broadcasts are harmless. Raises `Away` if the provider cannot be reached.
     """
-    data = bytes.fromhex(signed(asked)["transaction"])
+    data = bytes.fromhex(signed(submission)["transaction"])
     hash = f"0x{hash_message('keccak256', data).hex()}"
-    chain, refusal = Chain(asked.chain_id), ""
+    provider, refusal = Chain(submission.chain_id), ""
     try:
-        chain.ask("eth_sendRawTransaction", [f"0x{data.hex()}"])
+        provider.ask("eth_sendRawTransaction", [f"0x{data.hex()}"])
     except Away:
         raise
     except RpcError as error:
-        # "already known", "nonce too low", in the words of each program: what counts is whether it has it.
-        if chain.ask("eth_getTransactionByHash", [hash]) is None:
+        # Providers word "already known" and "nonce too low" differently, so ask whether the provider has the
+        # transaction.
+        if provider.ask("eth_getTransactionByHash", [hash]) is None:
             refusal = error.message
     if refusal:
-        _tell(asked, "refused", refusal, transaction_hash=hash, waits=False, error=refusal)
+        _tell(submission, "refused", refusal, transaction_hash=hash, waits=False, error=refusal)
     else:
         now = timezone.now()
-        _tell(asked, "sent", hash, transaction_hash=hash, waits=False, sent_at=now, look_at=now)
+        _tell(submission, "sent", hash, transaction_hash=hash, waits=False, sent_at=now, look_at=now)
 
 
-def taken(asked: Asked) -> Asked:
-    """The payment; where it was stuck and replaced, the one of both that a block has. Raises RpcError."""
-    rivals = [asked]
+def taken(submission: Asked) -> Asked:
+    """Return the payment that counts among `submission` and the fee bumps that replaced it.
+
+    That is the payment that was mined, or else the latest one with the same content. Raises `RpcError`.
+    """
+    candidates = [submission]
     sent = Asked.objects.filter(sent_at__isnull=False).select_related("request")
-    while after := sent.filter(request__replaces=rivals[-1].request_id).first():
-        rivals.append(after)
-    if len(rivals) == 1:
-        return asked
-    for each in rivals:
-        if each.mined_at or Chain(each.chain_id).ask("eth_getTransactionReceipt", [each.transaction_hash]):
-            return each
-    return next(each for each in reversed(rivals) if pays_the_same(asked, each))
+    while successor := sent.filter(request__replaces=candidates[-1].request_id).first():
+        candidates.append(successor)
+    if len(candidates) == 1:
+        return submission
+    for candidate in candidates:
+        if candidate.mined_at or Chain(candidate.chain_id).ask(
+            "eth_getTransactionReceipt", [candidate.transaction_hash]
+        ):
+            return candidate
+    return next(candidate for candidate in reversed(candidates) if pays_the_same(submission, candidate))
 
 
-def origins(asked: Asked) -> Iterator[Asked]:
-    """The payment, and all that it took the place of."""
-    found: Asked | None = asked
-    while found:
-        yield found
-        found = Asked.objects.filter(request=found.request.replaces_id).select_related("request").first()
+def origins(submission: Asked) -> Iterator[Asked]:
+    """Yield the payment, and then all earlier payments that it replaced."""
+    current: Asked | None = submission
+    while current:
+        yield current
+        current = Asked.objects.filter(request=current.request.replaces_id).select_related("request").first()
 
 
-def pays_the_same(one: Asked, other: Asked) -> bool:
-    """Whether other fees are all that differs."""
-    return one == other or _paid(one) == _paid(other)
+def pays_the_same(first: Asked, second: Asked) -> bool:
+    """Return whether two payments have the same recipient, value and data, whatever their fees."""
+    return first == second or _paid(first) == _paid(second)
 
 
-def _paid(asked: Asked) -> tuple[bytes, int, bytes]:
-    ((_, payment, _),) = payments(intent_of(asked.request.intent))
+def _paid(submission: Asked) -> tuple[bytes, int, bytes]:
+    ((_, payment, _),) = payments(intent_of(submission.request.intent))
     return payment.to, payment.value, payment.data
 
 
 def send_due() -> None:
-    """Send what was signed while nobody waited for it, also in place of a payment that is stuck."""
-    new = TssRequest.objects.filter(state=State.SUCCEEDED, replaces__asked_by_rpc__chain_id__gt=0)
-    for request in new.filter(asked_by_rpc=None).select_related("replaces__asked_by_rpc")[:_BATCH]:
+    """Broadcast the payments that were signed while no client was waiting, including fee bumps."""
+    fee_bumps = TssRequest.objects.filter(state=State.SUCCEEDED, replaces__asked_by_rpc__chain_id__gt=0)
+    for request in fee_bumps.filter(asked_by_rpc=None).select_related("replaces__asked_by_rpc")[:_BATCH]:
         stuck = request.replaces.asked_by_rpc  # type: ignore[union-attr]
-        place = {name: getattr(stuck, name) for name in ("vault_id", "chain_id", "sender")}
+        inherited = {name: getattr(stuck, name) for name in ("vault_id", "chain_id", "sender")}
         Asked.objects.get_or_create(
-            request=request, defaults={**place, "call_hash": request.digest, "closed_at": timezone.now()}
+            request=request, defaults={**inherited, "call_hash": request.digest, "closed_at": timezone.now()}
         )
-    # But for what failed, was given up for another payment, and was signed all the same.
-    wanted = Q(closed_at=None) | Q(request__replaces__isnull=False)
-    due = Asked.objects.filter(wanted, chain_id__gt=0, sent_at=None, error="", request__state=State.SUCCEEDED)
-    for asked in due.select_related("request")[:_BATCH]:
+    # Skip a payment that failed, was abandoned for another payment, and was then signed after all.
+    is_wanted = Q(closed_at=None) | Q(request__replaces__isnull=False)
+    due = Asked.objects.filter(
+        is_wanted, chain_id__gt=0, sent_at=None, error="", request__state=State.SUCCEEDED
+    )
+    for submission in due.select_related("request")[:_BATCH]:
         try:
-            send(asked)
+            send(submission)
         except RpcError:
-            # Its node is away, or not configured any more: the next sweep tries again.
+            # The provider is unavailable or no longer configured. The next sweep tries again.
             continue
 
 
 def follow() -> None:
-    """Look for receipts: the older a payment, the more seldom."""
+    """Poll for the receipts of broadcast payments. The interval grows with the age of a payment."""
     now = timezone.now()
-    for asked in Asked.objects.filter(look_at__lte=now).order_by("look_at")[:_BATCH]:
-        age = now - (asked.sent_at or now)
-        next_look = now + age / 10 if age < _FOLLOWED else None
-        Asked.objects.filter(pk=asked.pk, look_at=asked.look_at).update(look_at=next_look)
+    for submission in Asked.objects.filter(look_at__lte=now).order_by("look_at")[:_BATCH]:
+        age = now - (submission.sent_at or now)
+        next_poll = now + age / 10 if age < _FOLLOWED else None
+        Asked.objects.filter(pk=submission.pk, look_at=submission.look_at).update(look_at=next_poll)
         try:
-            receipt = Chain(asked.chain_id).ask("eth_getTransactionReceipt", [asked.transaction_hash])
+            receipt = Chain(submission.chain_id).ask(
+                "eth_getTransactionReceipt", [submission.transaction_hash]
+            )
         except RpcError:
             continue
         if receipt:
             block = f"block {int(receipt['blockNumber'], 16)}"
-            worked = int(receipt.get("status", "0x1"), 16) == 1
-            kind, words = ("mined", block) if worked else ("failed", f"{block}, where it did nothing")
-            _tell(asked, kind, words, look_at=None, mined_at=now)
+            succeeded = int(receipt.get("status", "0x1"), 16) == 1
+            kind, reason = ("mined", block) if succeeded else ("failed", f"{block}, where it did nothing")
+            _tell(submission, kind, reason, look_at=None, mined_at=now)
 
 
-# What is not there yet when it is told.
+# For each event, the field values that show that it has not been recorded yet.
 _FIRST: dict[str, dict[str, Any]] = {
     "sent": {"sent_at": None},
     "refused": {"error": "", "sent_at": None},
@@ -136,11 +147,13 @@ _FIRST: dict[str, dict[str, Any]] = {
 }
 
 
-def _tell(asked: Asked, kind: str, words: str, **changes: Any) -> None:
+def _tell(submission: Asked, kind: str, reason: str, **changes: Any) -> None:
+    """Apply `changes` to the submission, and emit the webhook and timeline event `kind`, at most once."""
+
     def step(request: TssRequest) -> None:
-        if not Asked.objects.filter(pk=asked.pk, **_FIRST[kind]).update(**changes):
+        if not Asked.objects.filter(pk=submission.pk, **_FIRST[kind]).update(**changes):
             return
-        asked.refresh_from_db()
+        submission.refresh_from_db()
         outbox.emit(
             organisation_id=str(request.organisation_id),
             type=f"quorate.payment.{kind}",
@@ -148,11 +161,11 @@ def _tell(asked: Asked, kind: str, words: str, **changes: Any) -> None:
                 "data_type": "Payment",
                 "tss_request_id": request.id,
                 "vault_id": str(request.vault_id),
-                "chain_id": asked.chain_id,
-                "transaction_hash": asked.transaction_hash,
+                "chain_id": submission.chain_id,
+                "transaction_hash": submission.transaction_hash,
             },
         )
-        note(request=request, kind=f"payment_{kind}", actor=_ACTOR, detail={"reason": words})
+        note(request=request, kind=f"payment_{kind}", actor=_ACTOR, detail={"reason": reason})
 
-    with_fresh(asked.request_id, step)
-    asked.refresh_from_db()
+    with_fresh(submission.request_id, step)
+    submission.refresh_from_db()

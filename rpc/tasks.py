@@ -1,4 +1,4 @@
-"""Celery's way in."""
+"""Celery tasks that broadcast payments and poll for their receipts."""
 
 from celery import shared_task
 
@@ -7,6 +7,6 @@ from rpc import sending
 
 @shared_task(name="rpc.tasks.sweep")
 def sweep() -> None:
-    """Send payments that were signed after their tool had gone, and see what became of those before."""
+    """Broadcast payments that were signed after their client stopped waiting, and poll for receipts."""
     sending.send_due()
     sending.follow()

@@ -1,6 +1,6 @@
-"""HashiCorp Vault's transit API, as far as signers for Solana use it: a key's description, and signatures.
+"""The part of HashiCorp Vault's transit API that Solana signers use: reading a key, and signing.
 
-A key's name is the vault's id, for other addresses than the first one with their number: ID.3.
+A key's name is the vault's id. For any address but the first, the address index is appended, as in ID.3.
 """
 
 import json
@@ -32,32 +32,33 @@ logger = logging.getLogger("quorate.rpc")
 
 _NAME = re.compile(r"([0-9a-fA-F-]{36})(?:\.([0-9]{1,9}))?")
 _VERSION = 1
-# Of HTTP; programs show the text with any of them.
+# The HTTP status for each error code. Clients show the error text with any of them.
 _STATUS = {INVALID_PARAMS: 400, INVALID_REQUEST: 400, TOO_MANY: 429, INTERNAL: 500}
 _FORBIDDEN = 403
-# What makes no difference to Ed25519, or is what is done here anyway.
+# These fields have no effect on Ed25519, or ask for what is done here anyway.
 _IDLE = {"hash_algorithm", "signature_algorithm", "marshaling_algorithm"}
 
 
 async def key(request: HttpRequest, name: str) -> HttpResponse:
-    """GET /v1/transit/keys/NAME"""
+    """Handle GET /v1/transit/keys/NAME, which returns the public key of a Solana address."""
     return await _answered(request, "GET", name, _description)
 
 
 @csrf_exempt
 async def sign(request: HttpRequest, name: str, hash_algorithm: str = "") -> HttpResponse:
-    """POST /v1/transit/sign/NAME"""
+    """Handle POST /v1/transit/sign/NAME, which signs a message once the vault has approved it."""
     return await _answered(request, "POST", name, _signature)
 
 
-async def _answered(request: HttpRequest, method: str, name: str, act: Any) -> HttpResponse:
+async def _answered(request: HttpRequest, method: str, name: str, handler: Any) -> HttpResponse:
+    """Authenticate and rate-limit a request, run `handler`, and respond in the transit API's format."""
     if request.method != method:
         return HttpResponse(status=405, headers={"Allow": method})
     try:
         key, index = await in_thread(lambda: _named(request, name))
         if seconds := await in_thread(lambda: keys.seconds_to_wait(key)):
             raise RpcError(TOO_MANY, f"Too many calls: wait {seconds} s.")
-        return JsonResponse({"data": await act(request, key, index)})
+        return JsonResponse({"data": await handler(request, key, index)})
     except RpcError as error:
         return JsonResponse({"errors": [error.message]}, status=_STATUS.get(error.code, _FORBIDDEN))
     except Exception:
@@ -67,7 +68,7 @@ async def _answered(request: HttpRequest, method: str, name: str, act: Any) -> H
 
 
 def _named(request: HttpRequest, name: str) -> tuple[RpcKey, int]:
-    """Whose call it is, and the number of the vault's address."""
+    """Return the request's authenticated RPC key, and the address index in the key name `name`."""
     parts = _NAME.fullmatch(name)
     try:
         vault_id = uuid.UUID(parts[1] if parts else "")
@@ -81,14 +82,14 @@ def _named(request: HttpRequest, name: str) -> tuple[RpcKey, int]:
 
 def _address(key: RpcKey, index: int) -> DerivedAddress:
     try:
-        listed = addresses(key.vault, Wanted(chain="sol", first=index, count=1))["addresses"]
+        entries = addresses(key.vault, Wanted(chain="sol", first=index, count=1))["addresses"]
     except WireError as error:
         raise RpcError(INVALID_PARAMS, error.message) from None
-    return listed[0]
+    return entries[0]
 
 
 async def _description(request: HttpRequest, key: RpcKey, index: int) -> dict[str, Any]:
-    """What programs look at before they sign."""
+    """Return the key's description, which clients check before they sign."""
     address = (await in_thread(lambda: _address(key, index)))["address"]
     version = {
         "name": ED25519,
@@ -115,28 +116,28 @@ async def _description(request: HttpRequest, key: RpcKey, index: int) -> dict[st
 async def _signature(request: HttpRequest, key: RpcKey, index: int) -> dict[str, Any]:
     message = _message(request.body)
 
-    def ask() -> Asked:
+    def submit() -> Asked:
         path = parse_path(_address(key, index)["path"])
         return asking.sign(Call(key, 0), Batch(ED25519, "none", (), (Payload(RAW, message, path),)))
 
-    def made(asked: Asked) -> str | None:
-        if not asking.is_signed(asked):
+    def poll(submission: Asked) -> str | None:
+        if not asking.is_signed(submission):
             return None
-        (signature,) = signatures.represent(asked.request)
+        (signature,) = signatures.represent(submission.request)
         return b64encode(bytes.fromhex(signature["signature"])).decode()
 
-    signature = await waiting.answered(key, ask, made, waiting.end())
+    signature = await waiting.answered(key, submit, poll, waiting.end())
     return {"signature": f"vault:v{_VERSION}:{signature}", "key_version": _VERSION}
 
 
 def _message(body: bytes) -> bytes:
-    """What is to be signed."""
+    """Return the message to sign from a request body. Raises `RpcError` for unsupported options."""
     try:
-        given = json.loads(body)
-        wanted = {name for name, value in given.items() if value} - _IDLE
-        message = b64decode(given["input"], validate=True)
+        params = json.loads(body)
+        options = {name for name, value in params.items() if value} - _IDLE
+        message = b64decode(params["input"], validate=True)
     except (ValueError, RecursionError, AttributeError, KeyError, TypeError):
         raise RpcError(INVALID_REQUEST, 'The body is {"input": "..."}, with the message in Base64') from None
-    if unknown := wanted - {"input"}:
+    if unknown := options - {"input"}:
         raise RpcError(INVALID_PARAMS, f"{', '.join(sorted(unknown))}: only whole messages are signed here")
     return message

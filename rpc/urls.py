@@ -1,4 +1,4 @@
-"""Where tools ask."""
+"""The URLs of the JSON-RPC endpoint and the transit API."""
 
 from django.urls import path
 

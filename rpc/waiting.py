@@ -1,4 +1,4 @@
-"""Calls that wait for people, for a while and without a thread."""
+"""Long polling for the result of an RPC request that needs approvals, without occupying a thread."""
 
 import asyncio
 from collections.abc import Callable
@@ -11,30 +11,33 @@ from runtime.threads import in_thread
 
 T = TypeVar("T")
 
-# viem gives up after 10 s.
+# The limit stays below the 10 seconds after which viem times out.
 PATIENCE_S = 8.0
-# Rings may be lost, and a node of the chain may be away.
+# The state is also polled, because notifications can be lost and the RPC provider can be unavailable.
 _RECHECK_S = 1.0
 
 
 def end() -> float:
-    """Until when a call that begins now waits, by the loop's clock."""
+    """Return the deadline of a request that starts now, on the event loop's clock."""
     return asyncio.get_running_loop().time() + PATIENCE_S
 
 
 async def answered(
-    key: RpcKey, ask: Callable[[], T | Asked], outcome: Callable[[Asked], T | None], until: float
+    key: RpcKey, submit: Callable[[], T | Asked], poll: Callable[[Asked], T | None], deadline: float
 ) -> T:
-    """What `ask` answers at once, or the outcome of what it asked for. Raises RpcError."""
-    # Subscribed before anything is asked for, so that no ring falls in between.
-    async with wakeups.subscribe(wakeups.events_key(str(key.vault.organisation_id))) as doorbell:
-        asked = await in_thread(ask)
-        if not isinstance(asked, Asked):
-            return asked
+    """Run `submit` and return its result. If that is an `Asked` record, wait until `poll` has a result.
+
+    Raises `RpcError` if the request fails or is still pending at `deadline`.
+    """
+    # Subscribe before submitting, so that no notification is missed in between.
+    async with wakeups.subscribe(wakeups.events_key(str(key.vault.organisation_id))) as subscription:
+        submission = await in_thread(submit)
+        if not isinstance(submission, Asked):
+            return submission
         clock = asyncio.get_running_loop().time
-        while (found := await in_thread(lambda: outcome(asked))) is None:
-            left = until - clock()
+        while (result := await in_thread(lambda: poll(submission))) is None:
+            left = deadline - clock()
             if left <= 0:
-                raise asking.still_waits(asked)
-            await doorbell.wait(min(left, _RECHECK_S))
-        return found
+                raise asking.still_waits(submission)
+            await subscription.wait(min(left, _RECHECK_S))
+        return result

@@ -1,4 +1,4 @@
-"""Wallets in the admin, to look at. Users' tokens are never shown."""
+"""Read-only admin pages for embedded wallets. Users' tokens are never shown."""
 
 from django.contrib import admin
 

@@ -1,4 +1,4 @@
-"""Who calls: a user of an environment, by a token that the environment's issuer signed."""
+"""Authentication of wallet users by the bearer tokens that their environment's issuer signs."""
 
 import time
 from dataclasses import dataclass, field
@@ -16,13 +16,14 @@ from wire.user_token import Issuer, TokenError, UserToken
 
 _BACKUP = "quorate/backup"
 _BACKUP_S = 60
-# Told apart in the log alone: who has no good token does not learn which environments and issuers there are.
+# These codes are distinguished only in the log, so that an unauthenticated client cannot learn which
+# environments and issuers exist.
 _NOT_KNOWN = ("unknown_environment", "unknown_issuer", "bad_signature")
 
 
 @dataclass(frozen=True)
 class Caller:
-    """A user whose token is good. text: the token itself, for the signer to verify again (R32)."""
+    """An authenticated wallet user. `text` is the raw token, which the wallet signer verifies again (R32)."""
 
     environment: Environment
     token: UserToken
@@ -33,24 +34,26 @@ class Caller:
         return Actor(f"wallet_user:{self.token.subject}", self.environment.organisation)
 
     def backup_token(self) -> str:
-        """A token for a minute, and no longer than this one, that stores and fetches backups of this user's
-        shares and does nothing else."""
+        """Issue a token that can only store and fetch backups of this user's shares.
+
+        It is valid for one minute, and never longer than the user's own token.
+        """
         claims = {"environment_id": str(self.environment.pk), "sub": self.token.subject, "iss": _BACKUP}
         expires = min(int(time.time()) + _BACKUP_S, self.token.expires)
         return jwt.encode({**claims, "jti": uuid4().hex, "exp": expires}, _backup_key(), algorithm="HS256")
 
 
 def authenticate(text: str) -> Caller:
-    """The caller behind a bearer token. Raises WalletError 401."""
+    """Verify a user's bearer token and return the caller. Raises `WalletError` 401."""
     try:
         key = parse_id(user_token.claimed_environment(text))
-        known = Environment.objects.select_related("organisation", "signer")
-        environment = known.filter(pk=key).first() if key else None
+        environments = Environment.objects.select_related("organisation", "signer")
+        environment = environments.filter(pk=key).first() if key else None
         if environment is None:
             raise TokenError("unknown_environment", "is of no environment here")
         issuers = [
-            Issuer(each.issuer, each.algorithm, each.public_key, each.audience)
-            for each in environment.issuer_keys.all()
+            Issuer(issuer_key.issuer, issuer_key.algorithm, issuer_key.public_key, issuer_key.audience)
+            for issuer_key in environment.issuer_keys.all()
         ]
         return Caller(environment, user_token.verify(text, issuers, now=int(time.time())), text)
     except TokenError as error:
@@ -60,7 +63,7 @@ def authenticate(text: str) -> Caller:
 
 
 def authenticate_backup(text: str) -> Caller:
-    """The caller behind a token of `Caller.backup_token`, or any other. Raises WalletError 401."""
+    """Authenticate a token from `Caller.backup_token` or a user token. Raises `WalletError` 401."""
     try:
         claims = jwt.decode(text, _backup_key(), algorithms=["HS256"], issuer=_BACKUP)
     except jwt.InvalidTokenError:
@@ -71,5 +74,5 @@ def authenticate_backup(text: str) -> Caller:
 
 
 def _backup_key() -> bytes:
-    """Of this site alone: nobody else verifies these tokens."""
+    """Return the key that signs backup tokens. Only this coordinator verifies them."""
     return salted_hmac("quorate.waas.backup", "", algorithm="sha256").digest()

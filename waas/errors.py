@@ -1,8 +1,11 @@
-"""What the wallets' API refuses, in the words that its clients know (docs/wallets.md)."""
+"""Errors of the wallet API, with the codes that Dynamic's clients know (docs/wallets.md)."""
 
 
 class WalletError(Exception):
-    """status: HTTP; code: stable, shown for 404 and 422 only, where clients look for it."""
+    """A rejected wallet API request with its HTTP `status`.
+
+    `code` is a stable error code. It is sent only with 404 and 422, because clients look for it there.
+    """
 
     def __init__(self, status: int, code: str, message: str) -> None:
         super().__init__(message)
@@ -13,11 +16,11 @@ def malformed(field: str, message: str) -> WalletError:
     return WalletError(400, "malformed", f"{field}: {message}")
 
 
-def not_found(what: str) -> WalletError:
-    """Unknown, and somebody else's, alike (A01)."""
-    return WalletError(404, f"{what.replace(' ', '_')}_not_found", f"{what} not found")
+def not_found(object_name: str) -> WalletError:
+    """Return the 404 error for an unknown object. Another user's object gives the same error (A01)."""
+    return WalletError(404, f"{object_name.replace(' ', '_')}_not_found", f"{object_name} not found")
 
 
 def not_active(message: str) -> WalletError:
-    """The code that clients know for a set that does not sign, or not any more."""
+    """Return the error that clients expect for a share set that cannot sign yet, or no longer can."""
     return WalletError(422, "wallet_not_active", message)

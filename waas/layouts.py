@@ -1,4 +1,4 @@
-"""How many shares of a set each side holds, by the vendor's names or as asked for."""
+"""Share layouts: a wallet's threshold, and how its shares are split between client and server."""
 
 from typing import NamedTuple
 
@@ -8,7 +8,7 @@ from waas.models import ShareSet
 
 
 class Layout(NamedTuple):
-    """threshold: shares needed; client, server: shares that each side holds."""
+    """The number of shares that are needed (`threshold`), and that `client` and `server` each hold."""
 
     threshold: int
     client: int
@@ -32,12 +32,12 @@ def layout_of(share_set: ShareSet) -> Layout:
 
 
 def name_of(layout: Layout) -> str | None:
-    """The vendor's name, None for what it has no name for."""
+    """Return Dynamic's name for a layout, or None if it has none."""
     return next((name for name, each in NAMED.items() if each == layout), None)
 
 
 def check(layout: Layout, client_ids: list[str]) -> Layout:
-    """The layout if it is one, and these are the client's parties. Raises WalletError."""
+    """Return the layout if it is valid and has one client share per id. Raises `WalletError` otherwise."""
     if not (1 <= layout.server < layout.threshold <= layout.size <= MAX_PARTICIPANTS):
         message = "the server holds at least one share and fewer than the threshold, which all shares reach"
         raise WalletError(422, "invalid_threshold", message)

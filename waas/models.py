@@ -1,6 +1,7 @@
-"""Wallets of applications' end users: environments, whose users they are, share sets and their ceremonies.
+"""Models for embedded wallets: environments, their users, wallets, share sets, ceremonies and backups.
 
-The site stores and relays; it holds no share. Changed by waas.services only.
+The coordinator only stores and relays data, and holds no usable share. Only `waas.services` changes these
+models.
 """
 
 import uuid
@@ -18,10 +19,10 @@ from wire.wallet_order import Operation
 
 
 class Environment(models.Model):
-    """One application with its users.
+    """One application and its wallet users.
 
-    signer: the node that holds the server's shares, in a store and by rules of its own; custodial: backups
-    that the user has not encrypted with a password are taken (R32).
+    `signer` is the node that holds the server's shares, with its own store and rules. `custodial` allows
+    backups that the user has not encrypted with a password (R32).
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -36,7 +37,7 @@ class Environment(models.Model):
 
 
 class IssuerKey(models.Model):
-    """A key that may sign tokens of an environment's users. The wallet signer has its own list (R32)."""
+    """A public key that may sign an environment's user tokens. The wallet signer has its own list (R32)."""
 
     environment = models.ForeignKey(Environment, on_delete=models.CASCADE, related_name="issuer_keys")
     issuer = models.CharField(max_length=MAX_ID)
@@ -50,7 +51,7 @@ class IssuerKey(models.Model):
 
 
 class WalletUser(models.Model):
-    """A user as the issuer names it; there is one once it has a wallet."""
+    """An end user, identified by the subject of the issuer's tokens. It is created with the first wallet."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     environment = models.ForeignKey(Environment, on_delete=models.PROTECT, related_name="users")
@@ -67,10 +68,11 @@ class WalletUser(models.Model):
 
 
 class Wallet(models.Model):
-    """One key of a user for one chain.
+    """A user's key for one chain.
 
-    imported: its user had the key before; root_key: extended public key, "" until the first ceremony has
-    ended; exported_at: since when the key may be known to somebody as a whole (R19).
+    `imported` means that the user had the key before. `root_key` is the extended public key, and is "" until
+    the first ceremony has succeeded. `exported_at` is the time from which somebody may know the whole key
+    (R19).
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -85,7 +87,7 @@ class Wallet(models.Model):
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     def on_chain(self, address_type: str = "") -> Chain:
-        """How the key is used. Raises ChainError."""
+        """Return the rules by which the wallet's chain uses the key. Raises `ChainError`."""
         return chain_named(self.chain, address_type or self.address_type, imported=self.imported)
 
     def __str__(self) -> str:
@@ -93,7 +95,7 @@ class Wallet(models.Model):
 
 
 class ShareSetType(models.TextChoices):
-    """The vendor's words; this service makes sets of the first kind."""
+    """Dynamic's types of share sets. Quorate creates only `ROOT_USER` sets."""
 
     ROOT_USER = "rootUser"
     SERVER = "server"
@@ -103,7 +105,11 @@ class ShareSetType(models.TextChoices):
 
 
 class ShareSetState(models.TextChoices):
-    """pending: made, or being made, and not yet in use; abandoned: pending for too long, or given up."""
+    """The states of a wallet's share set.
+
+    A pending set is being created, or is complete but not yet active. An abandoned set was cancelled, failed,
+    or stayed pending for too long.
+    """
 
     PENDING = "pending"
     ACTIVE = "active"
@@ -112,11 +118,11 @@ class ShareSetState(models.TextChoices):
 
 
 class ShareSet(models.Model):
-    """The shares of a wallet's key at one generation: some on the user's devices, some with the signer.
+    """One generation of a wallet's key shares, split between the user's devices and the wallet signer.
 
-    client_shares, server_shares: how many each side holds; certificate: signed by all parties, empty until
-    they have it; until: when a pending set is given up; activation_token: the user's token that took it into
-    use, kept until the signer has seen it.
+    `client_shares` and `server_shares` count the shares on each side. `certificate` is signed by all parties,
+    and is empty until they have finished. `until` is when a pending set is abandoned. `activation_token` is
+    the user's token that activated the set, and is stored until the wallet signer has seen it.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -140,11 +146,11 @@ class ShareSet(models.Model):
             models.UniqueConstraint(
                 fields=["wallet", "type"], condition=Q(state="active"), name="one_active_wallet_set"
             ),
-            # R24: one change of a wallet's shares at a time.
+            # A wallet has only one change of its shares at a time (R24).
             models.UniqueConstraint(
                 fields=["wallet"], condition=Q(state="pending"), name="one_pending_wallet_set"
             ),
-            # R1, R32: the service's shares alone never suffice.
+            # The server's shares alone must never reach the threshold (R1, R32).
             models.CheckConstraint(
                 condition=Q(
                     server_shares__lt=F("threshold"), threshold__lte=F("client_shares") + F("server_shares")
@@ -161,7 +167,7 @@ class ShareSet(models.Model):
 
     @property
     def size(self) -> int:
-        """How many shares there are."""
+        """Return the total number of shares."""
         return self.client_shares + self.server_shares
 
     def __str__(self) -> str:
@@ -169,7 +175,10 @@ class ShareSet(models.Model):
 
 
 class CeremonyState(models.TextChoices):
-    """waiting: until the signer has joined the room; open: until the parties are through."""
+    """The states of a wallet ceremony.
+
+    It is waiting until the wallet signer has joined the room, and then open until the parties have finished.
+    """
 
     WAITING = "waiting"
     OPEN = "open"
@@ -178,12 +187,15 @@ class CeremonyState(models.TextChoices):
 
 
 class Ceremony(models.Model):
-    """An operation in a room.
+    """One wallet operation, which runs in a relay room.
 
-    share_set: which takes part; new_set: which is made; order: what binds it (wire.wallet_order); message:
-    the text to sign; token: the user's, for the signer to verify, until the ceremony has ended;
-    new_server_ids: parties of the signer that had no share before; once: hash of the caller's own name for
-    the call; failed_party: its id, "" where nobody is to blame.
+    * `share_set` is the set that takes part, and `new_set` is the set that is created.
+    * `order` is the document that binds the ceremony (`wire.wallet_order`), and `message` is the text to
+      sign.
+    * `token` is the user's token, which is stored for the wallet signer to verify until the ceremony ends.
+    * `new_server_ids` are the wallet signer's parties that had no share before.
+    * `once` is the hash of the client's idempotency key.
+    * `failed_party` is the id of the party that is to blame for a failure, or "" if there is none.
     """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -228,7 +240,7 @@ class Ceremony(models.Model):
 
     @property
     def room_size(self) -> int:
-        """How many parties meet: all of a set that is made, else as many as are needed."""
+        """Return the number of parties: all holders of a new share set, or else the threshold."""
         if self.new_set is not None:
             return self.new_set.size
         return self.share_set.threshold if self.share_set else 0
@@ -238,7 +250,7 @@ class Ceremony(models.Model):
 
 
 class StoredShare(models.Model):
-    """A client's share as the client encrypted it; nothing here can open it."""
+    """A client's key share, encrypted by the client. The coordinator does not decrypt it."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     wallet = models.ForeignKey(Wallet, on_delete=models.PROTECT, related_name="stored_shares")
@@ -251,8 +263,10 @@ class StoredShare(models.Model):
 
 
 class Backup(models.Model):
-    """Where a share of a set is backed up, as the client says. external_id: of a StoredShare, or of its own
-    place."""
+    """The client's record of where a key share is backed up.
+
+    `external_id` is the id of a `StoredShare`, or the share's id at the external location.
+    """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     share_set = models.ForeignKey(ShareSet, on_delete=models.PROTECT, related_name="backups")

@@ -1,5 +1,4 @@
-"""An issuer for trying things out: the embedded site signs its users' tokens itself. Production never
-does."""
+"""A test issuer with which an embedded coordinator signs user tokens itself. Production has none."""
 
 import time
 from uuid import uuid4
@@ -17,13 +16,13 @@ NAME = "quorate/test-issuer"
 
 
 def issuer() -> Issuer:
-    """The test issuer. Raises ServiceError where the settings have none."""
+    """Return the test issuer. Raises `ServiceError` if the settings have no test issuer key."""
     public_key = _key().public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
     return Issuer(NAME, "EdDSA", public_key.decode())
 
 
 def token(*, environment: Environment, subject: str, lifetime_s: int) -> str:
-    """A token for a user of this name. Raises ServiceError where the settings have no test issuer."""
+    """Sign a token for the user `subject`. Raises `ServiceError` if the settings have no test issuer key."""
     now = int(time.time())
     claims = {"iss": NAME, "sub": subject, "jti": uuid4().hex, "iat": now, "exp": now + lifetime_s}
     return jwt.encode({**claims, "environment_id": str(environment.pk)}, _key(), algorithm="EdDSA")

@@ -1,4 +1,4 @@
-"""Wallets, share sets and ceremonies as the vendor's clients read them."""
+"""Serialization of wallets, share sets and ceremonies in the JSON formats that Dynamic's clients expect."""
 
 import json
 from base64 import b64encode
@@ -11,12 +11,15 @@ from waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType,
 from wire.chains import TAPROOT
 
 Json = dict[str, Any]
-# How the vendor's credentials name chains: by CAIP-2 where that has a name.
+# The chain names in Dynamic's credentials, which are CAIP-2 namespaces where these exist.
 _CHAINS = {"EVM": "eip155", "TEMPO": "tempo", "SVM": "solana", "BTC": "bip122"}
 
 
 def opened(ceremony: Ceremony) -> Json:
-    """A room that the signer's parties have joined. shareSetId: the set that comes of it, null for none."""
+    """Serialize a ceremony whose room the wallet signer has joined.
+
+    `shareSetId` is the share set that the ceremony creates, or null if it creates none.
+    """
     wallet, new_set = ceremony.wallet, ceremony.new_set
     return {
         "roomId": str(ceremony.room_id),
@@ -30,7 +33,7 @@ def opened(ceremony: Ceremony) -> Json:
 
 
 def completed(ceremony: Ceremony) -> Json:
-    """What the event at the end of a ceremony says."""
+    """Serialize the data of the event that is sent when a ceremony has succeeded."""
     share_set = ceremony.new_set or ceremony.share_set
     return {
         "accountAddress": ceremony.wallet.address,
@@ -41,7 +44,7 @@ def completed(ceremony: Ceremony) -> Json:
 
 
 def progress(ceremony: Ceremony) -> Json:
-    """A ceremony as a resource of its own, which the vendor does not have."""
+    """Serialize a ceremony with its status. Dynamic's API has no such resource."""
     return {
         **opened(ceremony),
         "operation": ceremony.operation,
@@ -66,7 +69,7 @@ def settings_of(wallet: Wallet) -> Json:
 
 
 def user_with(user_id: str, environment_id: str, wallets: Iterable[Wallet]) -> Json:
-    """A user, with these wallets as credentials."""
+    """Serialize a user, with the given wallets as verified credentials."""
     return {
         "id": user_id,
         "projectEnvironmentId": environment_id,
@@ -75,9 +78,9 @@ def user_with(user_id: str, environment_id: str, wallets: Iterable[Wallet]) -> J
 
 
 def _credential(wallet: Wallet) -> Json:
-    # The vendor's generated client reads the names with underscores, its wallet SDK the others.
-    named = {
-        # By this its clients tell such wallets from others.
+    # Dynamic's generated API client reads the snake_case names, and its wallet SDK reads the camelCase names.
+    aliased = {
+        # Dynamic's clients recognize embedded wallets by this name.
         ("wallet_name", "walletName"): "dynamicwaas",
         ("wallet_provider", "walletProvider"): "embeddedWallet",
         ("wallet_properties", "walletProperties"): _properties(wallet),
@@ -88,7 +91,7 @@ def _credential(wallet: Wallet) -> Json:
         "address": wallet.address,
         "chain": _CHAINS[wallet.chain],
         "signInEnabled": False,
-        **{name: value for names, value in named.items() for name in names},
+        **{name: value for names, value in aliased.items() for name in names},
     }
 
 
@@ -97,8 +100,9 @@ def _properties(wallet: Wallet) -> Json:
     primary = next((each for each in active if each.type == ShareSetType.ROOT_USER), None)
     path = wallet.on_chain().path
     return {
-        # Text of an object, from which clients take the values; none for the root key itself.
-        "derivationPath": json.dumps({str(at): step for at, step in enumerate(path)}) if path else "",
+        # The path is a JSON object in a string, whose values clients read. It is empty for the root key
+        # itself.
+        "derivationPath": json.dumps({str(index): step for index, step in enumerate(path)}) if path else "",
         **({"addressType": wallet.address_type or TAPROOT} if wallet.chain == "BTC" else {}),
         "version": "V3",
         "settings": settings_of(wallet),
@@ -111,7 +115,7 @@ def _properties(wallet: Wallet) -> Json:
 
 
 def _share_set(share_set: ShareSet) -> Json:
-    """thresholdSignatureScheme only where the vendor has a name for it; the numbers always."""
+    """Serialize a share set. `thresholdSignatureScheme` is included only if Dynamic has a name for it."""
     layout = layout_of(share_set)
     name = name_of(layout)
     return {
@@ -124,7 +128,7 @@ def _share_set(share_set: ShareSet) -> Json:
 
 
 def key_share(backup: Backup, stored: StoredShare | None = None) -> Json:
-    """stored: what the client keeps here, as it encrypted it."""
+    """Serialize a backup record, with the client's encrypted share if `stored` is given."""
     return {
         "id": str(backup.pk),
         "backupLocation": backup.location,

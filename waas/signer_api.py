@@ -1,4 +1,4 @@
-"""POST /node/v1/wallets: the long poll of wallet signers, like that of nodes (tss.nodes.api)."""
+"""The long-poll endpoint for wallet signers, POST /node/v1/wallets. It works like `tss.nodes.api`."""
 
 import time
 
@@ -15,26 +15,26 @@ from waas.services.opening import signer_key
 
 @csrf_exempt
 async def sync(request: HttpRequest) -> HttpResponse:
-    """A signer reports and is told what there is, waiting for it when it asks to."""
+    """Store a wallet signer's reports and return its new work, waiting for work if the signer asks to."""
     try:
-        call = read_call(request)
-        key = signer_key(call.node_id)
-        # Subscribed before the rows are read, so that no ring falls in between.
-        async with wakeups.subscribe(key) as doorbell:
-            stored = await in_thread(lambda: signer_calls.take(call))
-            news = await polling.wait(
+        node_request = read_call(request)
+        key = signer_key(node_request.node_id)
+        # Subscribe before reading the rows, so that no notification is missed in between.
+        async with wakeups.subscribe(key) as subscription:
+            stored = await in_thread(lambda: signer_calls.take(node_request))
+            work = await polling.wait(
                 await in_thread(stored.read),
                 stored.read,
                 caller=key,
-                doorbell=doorbell,
+                doorbell=subscription,
                 wait_ms=stored.wait_ms,
             )
     except ServiceError as error:
         return refusal(error)
     return JsonResponse(
         {
-            "ceremonies": news.ceremonies,
-            "activations": news.activations,
+            "ceremonies": work.ceremonies,
+            "activations": work.activations,
             "errors": stored.errors,
             "server_time": time.time_ns() // 1_000_000,
         }

@@ -1,6 +1,7 @@
-"""One call of a wallet signer: it reports on its ceremonies and is told what users ask for.
+"""The sync request of a wallet signer, which reports on its ceremonies and receives new work.
 
-Nothing that it is told is believed: it verifies the user's token and every party's signature itself (R32).
+The signer trusts nothing in the response. It verifies the user's token and every party's signature itself
+(R32).
 """
 
 from base64 import b64decode
@@ -24,7 +25,7 @@ JOINED, SUCCEEDED, FAILED = "joined", "succeeded", "failed"
 
 @dataclass(frozen=True)
 class News:
-    """What users want of the signer: ceremonies to join, and sets that took the place of older ones."""
+    """The work for a wallet signer: ceremonies to join, and newly activated share sets. Falsy when empty."""
 
     ceremonies: list[Json] = field(default_factory=list)
     activations: list[Json] = field(default_factory=list)
@@ -35,7 +36,7 @@ class News:
 
 @dataclass(frozen=True)
 class SignerCall:
-    """A call whose reports are stored. running: ceremonies that the signer knows of."""
+    """A sync request whose reports have been stored. `running` lists the ceremonies that the signer knows."""
 
     node: Node
     running: tuple[str, ...]
@@ -43,7 +44,7 @@ class SignerCall:
     errors: list[Json]
 
     def read(self) -> News:
-        """What there is for the signer now."""
+        """Return the ceremonies and activations that the signer has not seen yet."""
         waiting = Ceremony.objects.filter(signer=self.node, state__in=outcomes.RUNNING)
         sets = ShareSet.objects.filter(
             state=ShareSetState.ACTIVE, wallet__user__environment__signer=self.node
@@ -69,11 +70,14 @@ class SignerCall:
         )
 
 
-def take(call: calls.Call) -> SignerCall:
-    """Store what the signer reports, each item by itself. Raises ServiceError 2006, 2023, 2024."""
-    node = calls.authenticate(call)
+def take(request: calls.Call) -> SignerCall:
+    """Authenticate a sync request and store its reports. An invalid report does not affect the others.
+
+    Raises `ServiceError` 2006, 2023 or 2024.
+    """
+    node = calls.authenticate(request)
     try:
-        fields = Fields(calls.parse_body(call), "body")
+        fields = Fields(calls.parse_body(request), "body")
         software = fields.text("software", max_length=32)
         wait_ms = fields.integer("wait_ms", high=MAX_WAIT_MS)
         running = fields.texts("running", max_length=MAX_WALLET_ITEMS)
@@ -83,8 +87,8 @@ def take(call: calls.Call) -> SignerCall:
     except WireError as error:
         raise invalid(error.field.removeprefix("body."), error.message) from None
     calls.seen(node, software)
-    own_sets = ShareSet.objects.filter(wallet__user__environment__signer=node)
-    own_sets.filter(certificate_hash__in=[each.hex() for each in activated]).update(activation_token="")
+    signer_sets = ShareSet.objects.filter(wallet__user__environment__signer=node)
+    signer_sets.filter(certificate_hash__in=[each.hex() for each in activated]).update(activation_token="")
     errors = []
     for position, item in enumerate(reports):
         try:
@@ -104,8 +108,8 @@ def _report(node: Node, fields: Fields) -> None:
     detail = fields.text("detail", max_length=MAX_REASON, empty=True)
     party = fields.text("party", max_length=MAX_PARTY_ID, empty=True)
     fields.end()
-    own = Ceremony.objects.filter(signer=node).select_related("wallet", "new_set")
-    ceremony = own.filter(pk=key).first() if key else None
+    ceremonies = Ceremony.objects.filter(signer=node).select_related("wallet", "new_set")
+    ceremony = ceremonies.filter(pk=key).first() if key else None
     if ceremony is None:
         raise ReportRefused("this signer has no such ceremony")
     if state == JOINED:

@@ -1,5 +1,4 @@
-"""Celery tasks of wallets; nothing depends on them being on time, since every call looks at the clock
-itself."""
+"""Celery tasks for wallets. A late task does no harm, because requests check the deadlines themselves."""
 
 from celery import shared_task
 
@@ -8,6 +7,6 @@ from waas.services import outcomes
 
 @shared_task(name="waas.tasks.sweep")
 def sweep() -> None:
-    """End ceremonies that nobody finished, give up share sets that nobody took into use, forget old ones."""
+    """Expire overdue ceremonies and pending share sets, and delete old ceremonies."""
     outcomes.expire()
     outcomes.forget_old()

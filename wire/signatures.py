@@ -35,7 +35,7 @@ class Signed(Record):
 
     def signed_by(self, sign: Callable[[bytes], bytes]) -> Self:
         """Return a signed copy. `sign` returns the author's 64-byte Ed25519 signature of a message."""
-        return replace(self, signature=sign(self.signed_bytes()))  # type: ignore[type-var] # all are dataclasses
+        return replace(self, signature=sign(self.signed_bytes()))  # type: ignore[type-var] # always a dataclass
 
     def verify(self, verify_key: bytes) -> bool:
         """Return whether the owner of `verify_key` signed exactly this record."""

@@ -1,4 +1,4 @@
-"""What every path of the wallets' API has in common: the user behind the token, JSON in and out."""
+"""The base view of the wallet API: token authentication, rate limiting, JSON parsing and error handling."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -33,7 +33,7 @@ _DENIALS = (403, 404)
 
 @dataclass(frozen=True)
 class Call:
-    """One call of a user whose token is good."""
+    """A request of an authenticated wallet user. `ids` holds the parameters of the URL path."""
 
     caller: Caller
     request: ASGIRequest
@@ -41,41 +41,46 @@ class Call:
 
     @cached_property
     def wallet(self) -> Wallet:
-        """The wallet in the path. Raises WalletError 400, 404."""
+        """Return the caller's wallet that the URL path names. Raises `WalletError` 400 or 404."""
         return own_wallet(self.caller, self.ids["wallet_id"])
 
     @cached_property
     def body(self) -> Body:
-        """The JSON object that was sent, whatever type it is said to have; empty where nothing was.
+        """Return the JSON body, whatever its content type says, or an empty object if there is no body.
 
-        Clients send no body as an empty one of type JSON, or of a form. Raises CanonicalError, ServiceError.
+        Clients send a missing body as an empty one with a JSON or form content type. Raises `CanonicalError`
+        or `ServiceError`.
         """
         data = self.request.body
         return Body(parse_json(data, max_bytes=settings.MAX_API_BODY_BYTES) if data.strip() else {})
 
     @property
     def once(self) -> str:
-        """The caller's own name for the call, "" where there is none."""
+        """Return the X-Idempotency-Key header, or "" if it is absent."""
         return self.request.headers.get("X-Idempotency-Key", "")[:255]
 
 
-# What a method of a path does: it runs in a thread and gives JSON or a Ceremony.
+# A handler for one HTTP method of a path. It runs in a thread, and returns JSON, None or a `Ceremony`.
 Answer = Callable[[Call], Any]
 
 
 class WalletView(View):
-    """A path, with the answer to each method. backup_tokens: whether a token for backups is enough."""
+    """The view for one path of the wallet API.
+
+    `answers` maps each HTTP method to its handler. `backup_tokens` tells whether a backup token is accepted
+    too.
+    """
 
     answers: Mapping[str, Answer] = {}
     backup_tokens = False
 
-    @method_decorator(csrf_exempt)  # no cookie counts here
-    async def dispatch(  # type: ignore[override] # Django's own is async as well where handlers are
+    @method_decorator(csrf_exempt)  # Cookies never authenticate these requests.
+    async def dispatch(  # type: ignore[override] # Django also returns a coroutine for async views
         self, request: ASGIRequest, *args: Any, **ids: str
     ) -> HttpResponseBase:
         try:
             response = await self._response(request, ids)
-        except Exception as error:  # noqa: BLE001 - also what nobody foresaw has the vendor's form
+        except Exception as error:  # noqa: BLE001 - unexpected errors get Dynamic's format too
             response = error_response(error, request)
         response["Cache-Control"] = "no-store"
         return response
@@ -86,24 +91,25 @@ class WalletView(View):
             response = HttpResponse(status=204)
             response["Allow"] = allowed
             return response
-        answer = self.answers.get(request.method or "")
-        if answer is None:
+        handler = self.answers.get(request.method or "")
+        if handler is None:
             raise WalletError(405, "method_unsupported", f"this path has {allowed}")
         authenticator = authenticate_backup if self.backup_tokens else authenticate
-        run = partial(_run, answer, authenticator, request, ids)
+        run = partial(_run, handler, authenticator, request, ids)
         try:
-            found = await in_thread(run)
+            result = await in_thread(run)
         except Unfinished as error:
-            # The user's party knows the end before the site hears of it from the signer.
+            # The user's party can finish the ceremony before the wallet signer has reported that to the
+            # coordinator.
             await transports.end_of(error.ceremony)
-            found = await in_thread(run)
-        if isinstance(found, Ceremony):
-            return await transports.respond(found, request, check=lambda: authenticator(_token(request)))
-        return HttpResponse(status=204) if found is None else JsonResponse(found)
+            result = await in_thread(run)
+        if isinstance(result, Ceremony):
+            return await transports.respond(result, request, check=lambda: authenticator(_token(request)))
+        return HttpResponse(status=204) if result is None else JsonResponse(result)
 
 
 def _run(
-    answer: Answer,
+    handler: Answer,
     authenticator: Callable[[str], Caller],
     request: ASGIRequest,
     ids: dict[str, str],
@@ -112,9 +118,9 @@ def _run(
     _count(caller)
     try:
         if parse_uuid(ids["environment_id"], "environmentId") != caller.environment.pk:
-            # Not 401: the user is who it says it is, and clients would log it out.
+            # This is not a 401, because the token is valid and clients would log the user out.
             raise not_found("environment")
-        return answer(Call(caller, request, ids))
+        return handler(Call(caller, request, ids))
     except WalletError as error:
         if error.status in _DENIALS:
             _record_denial(caller, request, error)
@@ -122,7 +128,7 @@ def _run(
 
 
 def _token(request: ASGIRequest) -> str:
-    """Raises WalletError 401."""
+    """Return the request's bearer token. Raises `WalletError` 401 if it is missing."""
     scheme, _, token = request.headers.get("Authorization", "").partition(" ")
     if scheme.lower() != "bearer" or not token.strip():
         raise WalletError(401, "token_missing", "the header Authorization must be: Bearer <token>")
@@ -130,6 +136,7 @@ def _token(request: ASGIRequest) -> str:
 
 
 def _record_denial(caller: Caller, request: ASGIRequest, error: WalletError) -> None:
+    """Write a denied request to the audit log, throttled by user and error code."""
     if rationing.due((caller.environment.pk, caller.token.subject, error.code)):
         caller.actor.did(
             "wallet.denied",

@@ -1,4 +1,4 @@
-"""The calls that open rooms."""
+"""Wallet API handlers that start, show and cancel ceremonies, and that create rooms."""
 
 from typing import Any
 
@@ -19,112 +19,115 @@ _MAX_IDS = 100
 _MAX_ROOMS = 20
 
 
-def create(call: Call) -> Ceremony:
-    """A wallet with a new key."""
-    return _make(call, imported=False)
+def create(request: Call) -> Ceremony:
+    """Start the ceremony that generates the key of a new wallet."""
+    return _make(request, imported=False)
 
 
-def import_key(call: Call) -> Ceremony:
-    """A wallet with a key that the user brings."""
-    return _make(call, imported=True)
+def import_key(request: Call) -> Ceremony:
+    """Start the ceremony that imports the user's own key into a new wallet."""
+    return _make(request, imported=True)
 
 
-def _make(call: Call, *, imported: bool) -> Ceremony:
-    client_ids = _party_ids(call.body)
+def _make(request: Call, *, imported: bool) -> Ceremony:
+    client_ids = _party_ids(request.body)
     return opening.create_wallet(
-        caller=call.caller,
-        chain=call.body.text("chain"),
-        address_type=call.body.optional_text("addressType"),
-        layout=_layout(call.body, "thresholdSignatureScheme", len(client_ids)),
+        caller=request.caller,
+        chain=request.body.text("chain"),
+        address_type=request.body.optional_text("addressType"),
+        layout=_layout(request.body, "thresholdSignatureScheme", len(client_ids)),
         client_ids=client_ids,
         imported=imported,
-        once=call.once,
+        once=request.once,
     )
 
 
-def refresh(call: Call) -> Ceremony:
-    """New shares for the same parties."""
-    share_set = active_set(call.wallet, call.body.optional_text("shareSetId"))
-    return opening.refresh(caller=call.caller, wallet=call.wallet, share_set=share_set)
+def refresh(request: Call) -> Ceremony:
+    """Start a key share refresh, which gives the same parties new shares."""
+    share_set = active_set(request.wallet, request.body.optional_text("shareSetId"))
+    return opening.refresh(caller=request.caller, wallet=request.wallet, share_set=share_set)
 
 
-def reshare(call: Call) -> Ceremony:
-    """New shares for other parties."""
-    if call.body.boolean("delegateToProjectEnvironment") or call.body.boolean("revokeDelegation"):
+def reshare(request: Call) -> Ceremony:
+    """Start a reshare, which changes the parties or the threshold."""
+    if request.body.boolean("delegateToProjectEnvironment") or request.body.boolean("revokeDelegation"):
         raise WalletError(501, "unsupported", "delegated share sets are not built")
-    share_set = active_set(call.wallet, call.body.optional_text("shareSetId"))
-    old = layouts.NAMED.get(call.body.optional_text("oldThresholdSignatureScheme"))
+    share_set = active_set(request.wallet, request.body.optional_text("shareSetId"))
+    old = layouts.NAMED.get(request.body.optional_text("oldThresholdSignatureScheme"))
     if old and old != layout_of(share_set):
         raise malformed("oldThresholdSignatureScheme", "is not that of the share set")
-    client_ids = _party_ids(call.body)
+    client_ids = _party_ids(request.body)
     return opening.reshare(
-        caller=call.caller,
-        wallet=call.wallet,
+        caller=request.caller,
+        wallet=request.wallet,
         share_set=share_set,
-        layout=_layout(call.body, "newThresholdSignatureScheme", len(client_ids)),
+        layout=_layout(request.body, "newThresholdSignatureScheme", len(client_ids)),
         client_ids=client_ids,
     )
 
 
-def sign(call: Call) -> Ceremony:
-    """A signature by the parties of the set in use."""
-    message = call.body.text("message")
+def sign(request: Call) -> Ceremony:
+    """Start the ceremony that signs a message with the active share set."""
+    message = request.body.text("message")
     if len(message) > MAX_WALLET_MESSAGE:
         raise malformed("message", f"must have at most {MAX_WALLET_MESSAGE} characters")
-    room_id = call.body.optional_text("roomId")
-    bitcoin = call.body.child("bitcoinConfig") or Body({})
+    room_id = request.body.optional_text("roomId")
+    bitcoin = request.body.child("bitcoinConfig") or Body({})
     return opening.sign(
-        caller=call.caller,
-        wallet=call.wallet,
-        share_set=active_set(call.wallet, call.body.optional_text("shareSetId")),
+        caller=request.caller,
+        wallet=request.wallet,
+        share_set=active_set(request.wallet, request.body.optional_text("shareSetId")),
         message=message,
-        formatted=call.body.boolean("isFormatted"),
+        formatted=request.body.boolean("isFormatted"),
         address_type=bitcoin.optional_text("addressType"),
         room_id=parse_uuid(room_id, "roomId") if room_id else None,
-        once=call.once,
+        once=request.once,
     )
 
 
-def export(call: Call) -> Ceremony:
-    """The whole key, for the user alone."""
+def export(request: Call) -> Ceremony:
+    """Start the ceremony that reveals the whole private key to the user alone."""
     return opening.export(
-        caller=call.caller,
-        wallet=call.wallet,
-        share_set=active_set(call.wallet, call.body.optional_text("shareSetId")),
-        recipient=_party_id(call.body.text("exportId"), "exportId"),
+        caller=request.caller,
+        wallet=request.wallet,
+        share_set=active_set(request.wallet, request.body.optional_text("shareSetId")),
+        recipient=_party_id(request.body.text("exportId"), "exportId"),
     )
 
 
-def make_rooms(call: Call) -> dict[str, Any]:
-    """Empty rooms of the size that a layout needs."""
-    if "wallet_id" in call.ids:
-        layout = layout_of(active_set(call.wallet))
+def make_rooms(request: Call) -> dict[str, Any]:
+    """Create empty rooms for later ceremonies, sized for a layout's threshold or for all its parties."""
+    if "wallet_id" in request.ids:
+        layout = layout_of(active_set(request.wallet))
     else:
-        layout = _layout(call.body, "thresholdSignatureScheme", 0)
-    kind = call.body.text("roomType")
+        layout = _layout(request.body, "thresholdSignatureScheme", 0)
+    kind = request.body.text("roomType")
     if kind not in ("threshold", "full"):
         raise malformed("roomType", "must be threshold or full")
-    count = call.body.optional_integer("roomCount") or 1
+    count = request.body.optional_integer("roomCount") or 1
     if not 1 <= count <= _MAX_ROOMS:
         raise malformed("roomCount", f"must be 1 to {_MAX_ROOMS}")
     size = layout.size if kind == "full" else layout.threshold
     return {"roomIds": [str(room) for room in opening.make_rooms(size=size, count=count)]}
 
 
-def show(call: Call) -> dict[str, Any]:
-    """How a ceremony stands."""
-    return progress(own_ceremony(call.caller, call.ids["room_id"]))
+def show(request: Call) -> dict[str, Any]:
+    """Return the status of a ceremony."""
+    return progress(own_ceremony(request.caller, request.ids["room_id"]))
 
 
-def cancel(call: Call) -> None:
-    """Give a ceremony up."""
-    ceremony = own_ceremony(call.caller, call.ids["room_id"])
+def cancel(request: Call) -> None:
+    """Cancel a ceremony."""
+    ceremony = own_ceremony(request.caller, request.ids["room_id"])
     outcomes.cancel(ceremony=ceremony)
 
 
 def _layout(body: Body, name: str, client_shares: int) -> Layout:
-    """By the vendor's name, or any t of n: `threshold` and `serverShares`, the client's being those it
-    names."""
+    """Return the share layout that the body requests.
+
+    The field `name` holds one of Dynamic's scheme names. Alternatively, `threshold` and `serverShares` select
+    any t of n, in which the client has `client_shares` shares.
+    """
     threshold = body.optional_integer("threshold")
     if threshold is not None:
         return Layout(threshold, client_shares, body.optional_integer("serverShares") or 1)

@@ -1,5 +1,7 @@
-"""The vendor's error bodies: {error}, with a code for 404 and 422. A 401 makes its clients log the user
-out."""
+"""Error responses in Dynamic's format: {"error": ...}, with an additional code for 404 and 422.
+
+A 401 makes Dynamic's clients log the user out.
+"""
 
 import logging
 
@@ -22,7 +24,7 @@ def error_body(error: WalletError) -> dict[str, str]:
 
 
 def as_wallet_error(error: Exception) -> WalletError:
-    """What the caller may know about an exception: of one that nobody foresaw only that it happened."""
+    """Convert an exception to the error that the client may see. Unexpected ones reveal no details."""
     match error:
         case WalletError():
             return error
@@ -39,13 +41,15 @@ def as_wallet_error(error: Exception) -> WalletError:
 
 
 def error_response(error: Exception, request: HttpRequest) -> JsonResponse:
-    """The answer to what a view raised, which stands in the log with the id of its header."""
-    shown = as_wallet_error(error)
-    if shown.status >= 500:
-        logger.error("%s: %s", where(request), shown.message, exc_info=error)
+    """Log an exception from a view under the request's id, and return its error response."""
+    wallet_error = as_wallet_error(error)
+    if wallet_error.status >= 500:
+        logger.error("%s: %s", where(request), wallet_error.message, exc_info=error)
     else:
-        logger.info("%s: %d/%s %s", where(request), shown.status, shown.code, shown.message)
-    response = JsonResponse(error_body(shown), status=shown.status)
+        logger.info(
+            "%s: %d/%s %s", where(request), wallet_error.status, wallet_error.code, wallet_error.message
+        )
+    response = JsonResponse(error_body(wallet_error), status=wallet_error.status)
     if isinstance(error, TooMany):
         response["Retry-After"] = str(error.retry_after)
     return response

@@ -1,7 +1,7 @@
-"""The answer to whoever opened a room: one JSON document, or server-sent events, as Accept says.
+"""The response to a request that starts a ceremony: JSON or server-sent events, as the Accept header asks.
 
-Clients have a parser of their own for the events: one line `event:`, one line `data:`, an empty line, and
-nothing after `data:`.
+Dynamic's clients have their own event parser. It expects one `event:` line, one `data:` line and an empty
+line, with no other field after `data:`.
 """
 
 import asyncio
@@ -26,20 +26,20 @@ from waas.representation import completed, opened
 from waas.services.outcomes import RUNNING, ceremony_key, expire
 from wire.wallet_order import Operation
 
-# The vendor's clients wait 5 seconds for JSON by default.
+# Dynamic's clients wait 5 seconds for a JSON response by default.
 _SIGNER_S = 4.5
 _PING_S = 10.0
-# A ring that was lost costs this at most.
+# A lost notification delays the response by at most this many seconds.
 _RECHECK_S = 1.0
 _MAKES_KEYS = (Operation.CREATE, Operation.IMPORT)
 _DENIED = "operation_not_allowed"
 
 
 async def respond(ceremony: Ceremony, request: ASGIRequest, check: Callable[[], object]) -> HttpResponseBase:
-    """Wait until the signer's parties are in the room, and say so. Raises WalletError where they do not
-    come.
+    """Wait until the wallet signer has joined the ceremony's room, and return the room's details.
 
-    check: whether the caller's token is still good, asked before each event; raises WalletError.
+    Raises `WalletError` if the signer refuses or does not join in time. `check` runs before each later event
+    of a stream, and raises `WalletError` once the caller's token is no longer valid.
     """
     ceremony = await _after(ceremony, CeremonyState.WAITING, _SIGNER_S)
     if ceremony.state == CeremonyState.WAITING:
@@ -52,17 +52,18 @@ async def respond(ceremony: Ceremony, request: ASGIRequest, check: Callable[[], 
     slot = StreamSlot(f"wallet-user:{ceremony.wallet.user_id}")
     response = StreamingHttpResponse(_events(ceremony, check), content_type="text/event-stream")
     weakref.finalize(response, slot.release)
-    # For proxies that would hold events back (nginx).
+    # This header stops proxies such as nginx from buffering the events.
     response["X-Accel-Buffering"] = "no"
     return response
 
 
 async def end_of(ceremony: Ceremony) -> None:
-    """Wait for the end of a ceremony, not longer than a client waits for an answer."""
+    """Wait for an open ceremony to end, but no longer than a client waits for a response."""
     await _after(ceremony, CeremonyState.OPEN, _SIGNER_S)
 
 
 async def _events(ceremony: Ceremony, check: Callable[[], object]) -> AsyncIterator[str]:
+    """Yield the event for the open room, then keep-alive pings, and finally the outcome or an error."""
     yield _event("keygen_complete" if ceremony.operation in _MAKES_KEYS else "room_created", opened(ceremony))
     while ceremony.state in RUNNING:
         ceremony = await _after(ceremony, CeremonyState.OPEN, _PING_S)
@@ -90,17 +91,17 @@ def _failure(ceremony: Ceremony) -> WalletError:
 
 
 async def _after(ceremony: Ceremony, state: str, seconds: float) -> Ceremony:
-    """The ceremony once it is not in `state` any more, or when the time is over."""
+    """Wait until the ceremony leaves `state` or `seconds` have passed, and return the reloaded ceremony."""
     clock = asyncio.get_running_loop().time
     end = clock() + seconds
-    # Subscribed before the row is read, so that no ring falls in between.
-    async with wakeups.subscribe(ceremony_key(ceremony)) as doorbell:
+    # Subscribe before reading the row, so that no notification is missed in between.
+    async with wakeups.subscribe(ceremony_key(ceremony)) as subscription:
         while True:
             ceremony = await in_thread(partial(_read, ceremony.pk))
             left = end - clock()
             if ceremony.state != state or left <= 0:
                 return ceremony
-            await doorbell.wait(min(left, _RECHECK_S))
+            await subscription.wait(min(left, _RECHECK_S))
 
 
 def _read(ceremony_id: UUID) -> Ceremony:

@@ -1,7 +1,7 @@
-"""Paths after /api/v0.
+"""The routes of the wallet API, below /api/v0.
 
-What belongs to single chains, or to parts of the vendor's platform that are none of a key service's business,
-answers 501 and says why.
+Routes for unsupported chains, and for parts of Dynamic's platform that are outside the scope of a key
+service, respond with 501 and a reason.
 """
 
 from typing import Any
@@ -21,13 +21,15 @@ _REALTIME = "ask for server-sent events with Accept: text/event-stream"
 
 
 def _refuse(reason: str) -> dict[str, Answer]:
-    def refuse(call: Call) -> Any:
+    """Return handlers that respond to every HTTP method with 501 and `reason`."""
+
+    def refuse(request: Call) -> Any:
         raise WalletError(501, "unsupported", reason)
 
     return dict.fromkeys(("GET", "POST", "PUT", "PATCH", "DELETE"), refuse)
 
 
-# Path -> method -> answer.
+# Each table maps a path to its handlers by HTTP method.
 _USERS: dict[str, dict[str, Answer]] = {
     "create": {"POST": ceremonies.create},
     "privateKey/import": {"POST": ceremonies.import_key},
@@ -54,15 +56,19 @@ _WALLETS: dict[str, dict[str, Answer]] = {
     "delegatedAccess/<path:rest>": _refuse(_DELEGATION),
     "aleo/<path:rest>": _refuse(_CHAINS),
 }
-# The vendor's key-share service, which its clients may look for elsewhere: a token for backups is enough.
+# These routes belong to Dynamic's key share service, which its clients may look for on another host. They
+# also accept a backup token.
 _BACKUPS: dict[str, dict[str, Answer]] = {
     "keyShares/backup": {"POST": wallets.store},
     "keyShares/recover": {"POST": wallets.recover},
 }
 
 
-def _paths(prefix: str, answers: dict[str, dict[str, Answer]], **options: Any) -> list[URLPattern]:
-    return [path(f"{prefix}/{end}", WalletView.as_view(answers=by, **options)) for end, by in answers.items()]
+def _paths(prefix: str, routes: dict[str, dict[str, Answer]], **options: Any) -> list[URLPattern]:
+    return [
+        path(f"{prefix}/{suffix}", WalletView.as_view(answers=handlers, **options))
+        for suffix, handlers in routes.items()
+    ]
 
 
 _SDK = "sdk/<str:environment_id>"

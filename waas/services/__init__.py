@@ -1,1 +1,1 @@
-"""What changes environments, wallets, share sets and ceremonies; each function is one transaction."""
+"""Services that change environments, wallets, share sets and ceremonies. Each function is one transaction."""

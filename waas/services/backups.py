@@ -1,4 +1,4 @@
-"""Backups of the client's shares, and the moment at which a new share set takes the old one's place."""
+"""Backups of the client's key shares, and the activation of a new share set once it is backed up."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,14 +16,17 @@ from waas.services.opening import signer_key
 from waas.services.outcomes import expire
 from webhooks import outbox
 
-# Backups of one share set, and ciphertexts that no backup names yet.
+# The limit for the backups of one share set, and for the ciphertexts to which no backup refers yet.
 _MAX_KEPT = 100
 
 
 @dataclass(frozen=True)
 class Location:
-    """Where a share is. external_id: what that place calls it; party_id: whose share it is, where that is
-    said."""
+    """The place where a share is backed up.
+
+    `external_id` is the share's id at that place. `party_id` is the party that owns the share, if the client
+    states it.
+    """
 
     name: str
     external_id: str
@@ -32,7 +35,7 @@ class Location:
 
 
 class Unfinished(WalletError):
-    """All parties are in the room, and the signer has not said yet how it went."""
+    """All parties have joined the room, but the wallet signer has not reported the outcome yet."""
 
     def __init__(self, ceremony: Ceremony) -> None:
         message = "the wallet signer has not said yet how the ceremony ended; ask again"
@@ -43,9 +46,10 @@ class Unfinished(WalletError):
 def store_shares(
     *, caller: Caller, wallet: Wallet, contents: Sequence[str], password_encrypted: bool
 ) -> list[StoredShare]:
-    """Keep what the client has encrypted, in place of the oldest that no backup of a living set names.
+    """Store the client's encrypted shares, and prune the oldest unreferenced shares beyond the limit.
 
-    Raises WalletError 422 where only the user's word protects it (R32).
+    A share is referenced if a backup of a pending or active set names it. Raises `WalletError` 422 if the
+    shares are not password-encrypted and the environment is not custodial (R32).
     """
     _check_encrypted(caller, password_encrypted)
     with transaction.atomic():
@@ -53,24 +57,24 @@ def store_shares(
             StoredShare(wallet=wallet, content=content, password_encrypted=password_encrypted)
             for content in contents
         )
-        living = (ShareSetState.PENDING, ShareSetState.ACTIVE)
-        backups = Backup.objects.filter(share_set__wallet=wallet, share_set__state__in=living)
-        named = set(backups.values_list("external_id", flat=True))
+        live_states = (ShareSetState.PENDING, ShareSetState.ACTIVE)
+        backups = Backup.objects.filter(share_set__wallet=wallet, share_set__state__in=live_states)
+        referenced = set(backups.values_list("external_id", flat=True))
         newest = (
             StoredShare.objects.filter(wallet=wallet).order_by("-created_at").values_list("pk", flat=True)
         )
-        spare = [each for each in newest if str(each) not in named]
-        StoredShare.objects.filter(pk__in=spare[_MAX_KEPT:]).delete()
+        unreferenced = [share_id for share_id in newest if str(share_id) not in referenced]
+        StoredShare.objects.filter(pk__in=unreferenced[_MAX_KEPT:]).delete()
     return stored
 
 
 def back_up(
     *, caller: Caller, wallet: Wallet, share_set_id: UUID | None, locations: Sequence[Location]
 ) -> tuple[ShareSet, list[Backup]]:
-    """Write down where the shares of a set are; a pending set becomes the active one with it.
+    """Record where the shares of a set are backed up, and activate the set if it is pending.
 
-    share_set_id: None for the pending set, or the active one where none is pending. The same call again
-    changes nothing. Raises WalletError 404, 422: a set that its parties have not finished, or that was
+    If `share_set_id` is None, the pending set is used, or else the active set. Repeating the request changes
+    nothing. Raises `WalletError` 404 for an unknown set, and 422 for a set that is unfinished or was
     replaced.
     """
     for location in locations:
@@ -89,29 +93,30 @@ def back_up(
 
 
 def _named(wallet: Wallet, share_set_id: UUID | None) -> ShareSet:
+    """Return the pending or active share set that a backup refers to. It must have its certificate."""
     sets = ShareSet.objects.filter(wallet=wallet)
     if share_set_id is not None:
-        named = sets.filter(pk=share_set_id).first()
-        if named is None:
+        share_set = sets.filter(pk=share_set_id).first()
+        if share_set is None:
             raise not_found("share set")
     else:
         usable = (ShareSetState.PENDING, ShareSetState.ACTIVE)
         # "pending" sorts after "active".
-        named = sets.filter(state__in=usable).order_by("-state").first()
-        if named is None:
+        share_set = sets.filter(state__in=usable).order_by("-state").first()
+        if share_set is None:
             raise not_active("the wallet has no share set: its ceremony was not finished in time")
-    if named.state in (ShareSetState.SUPERSEDED, ShareSetState.ABANDONED):
-        raise not_active(f"share set {named.pk} is {named.state}: another one is in use")
-    if not named.certificate_hash:
-        unfinished = Unfinished(named.made_by)
+    if share_set.state in (ShareSetState.SUPERSEDED, ShareSetState.ABANDONED):
+        raise not_active(f"share set {share_set.pk} is {share_set.state}: another one is in use")
+    if not share_set.certificate_hash:
+        unfinished = Unfinished(share_set.made_by)
         if relay.is_full(room_id=unfinished.ceremony.room_id):
             raise unfinished
         raise not_active("the ceremony has not begun: let the client's party join its room first")
-    return named
+    return share_set
 
 
 def _activate(caller: Caller, share_set: ShareSet) -> None:
-    """The swap: one transaction, in which exactly one set is active before and after."""
+    """Activate a pending set and supersede the active set. The caller's transaction makes this atomic."""
     now = timezone.now()
     sets = ShareSet.objects.filter(wallet=share_set.wallet_id)
     others = sets.filter(type=share_set.type, state=ShareSetState.ACTIVE).exclude(pk=share_set.pk)
@@ -121,8 +126,8 @@ def _activate(caller: Caller, share_set: ShareSet) -> None:
     )
     if swapped != 1:
         if sets.filter(pk=share_set.pk, state=ShareSetState.ACTIVE).exists():
-            return  # the same call, twice at the same time
-        # Rolls the other half back too.
+            return  # An identical concurrent request has activated the set.
+        # The exception also rolls back the superseding of the old set.
         raise not_active("the share set was given up meanwhile: refresh again")
     environment = caller.environment
     outbox.emit(
@@ -155,14 +160,14 @@ def _backup(share_set: ShareSet, location: Location) -> Backup:
 
 
 def _check_encrypted(caller: Caller, password_encrypted: bool) -> None:
-    # R32: the vendor's default password is the environment's id, which is public.
+    # Dynamic's default password is the environment's id, which is public (R32).
     if not (password_encrypted or caller.environment.custodial):
         message = "passwordEncrypted: a backup needs a password that only the user knows"
         raise WalletError(422, "backup_not_password_encrypted", message)
 
 
 def deny_delegation(*, caller: Caller, wallet: Wallet, denied: bool) -> Wallet:
-    """Write down whether the user has said no to delegated access."""
+    """Record whether the user has denied delegated access to the wallet."""
     Wallet.objects.filter(pk=wallet.pk).update(denies_delegated_access=denied)
     wallet.denies_delegated_access = denied
     return wallet

@@ -1,4 +1,4 @@
-"""Environments, and who may speak for their users."""
+"""Services that create wallet environments and manage the issuers of their users' tokens."""
 
 from django.db import transaction
 
@@ -13,8 +13,10 @@ from wire.user_token import Issuer, TokenError
 def create_environment(
     *, actor: Actor, organisation: Organisation, name: str, signer: Node, custodial: bool = False
 ) -> Environment:
-    """Make an environment whose server shares `signer` will hold, by rules of its own. Raises
-    ServiceError."""
+    """Create an environment whose server shares the node `signer` holds under its own rules.
+
+    Raises `ServiceError`.
+    """
     name = read_name(name, field="name", max_length=100)
     if signer.organisation_id not in (None, organisation.pk):
         raise invalid("signer", "is a node of another organisation")
@@ -28,7 +30,10 @@ def create_environment(
 
 
 def add_issuer(*, actor: Actor, environment: Environment, issuer: Issuer) -> IssuerKey:
-    """Let tokens of an issuer's key in. The wallet signer has to be told by its own operator (R32)."""
+    """Accept tokens that this issuer key signs.
+
+    The wallet signer's operator must configure the issuer separately (R32).
+    """
     with transaction.atomic():
         key = IssuerKey.objects.create(
             environment=environment,
@@ -43,7 +48,7 @@ def add_issuer(*, actor: Actor, environment: Environment, issuer: Issuer) -> Iss
 
 
 def remove_issuer(*, actor: Actor, key: IssuerKey) -> None:
-    """Take a key away: its tokens are refused from now on."""
+    """Delete an issuer key, so that its tokens are rejected from now on."""
     with transaction.atomic():
         detail = {"issuer": key.issuer, "key": key.pk}
         key.delete()
@@ -51,12 +56,12 @@ def remove_issuer(*, actor: Actor, key: IssuerKey) -> None:
 
 
 def read_issuer(name: str, algorithm: str, public_key: str, audience: str = "") -> Issuer:
-    """An issuer as an operator names it. Raises ServiceError 2006."""
+    """Validate an operator's input and return the issuer. Raises `ServiceError` 2006."""
     try:
         return Issuer(name, algorithm, public_key, audience)
     except TokenError as error:
         raise invalid("issuer", str(error)) from None
 
 
-def _audit(actor: Actor, act: str, environment: Environment, detail: dict[str, object]) -> None:
-    actor.did(act, f"wallet_environment:{environment.pk}", detail, environment.organisation_id)
+def _audit(actor: Actor, event: str, environment: Environment, detail: dict[str, object]) -> None:
+    actor.did(event, f"wallet_environment:{environment.pk}", detail, environment.organisation_id)

@@ -1,4 +1,4 @@
-"""What users ask for: each opens a room, in which the signer and the user's own parties meet."""
+"""Services that start wallet ceremonies, each in a room for the wallet signer and the user's parties."""
 
 from collections.abc import Mapping
 from datetime import timedelta
@@ -37,9 +37,9 @@ def create_wallet(
     imported: bool = False,
     once: str = "",
 ) -> Ceremony:
-    """Make a wallet whose first shares are to be made in the room, or dealt there by whoever has the key.
+    """Create a wallet, and start the ceremony that generates its key or shares an `imported` key.
 
-    once: the caller's name for this call; the same again gets the same ceremony. Raises WalletError 422.
+    Repeating a request with the same `idempotency_key` returns the same ceremony. Raises `WalletError` 422.
     """
     operation = Operation.IMPORT if imported else Operation.CREATE
     check(layout, client_ids)
@@ -57,24 +57,23 @@ def create_wallet(
             )
             return _open(caller, wallet, operation, layout, client_ids=client_ids, once=once)
     except IntegrityError:
-        before = _before(caller, once)
-        if before is None:
+        existing = _before(caller, once)
+        if existing is None:
             raise
-        return _same(before, operation, layout, client_ids)
+        return _same(existing, operation, layout, client_ids)
 
 
 def refresh(*, caller: Caller, wallet: Wallet, share_set: ShareSet) -> Ceremony:
-    """New shares for the same parties. While a refresh of this set is pending, that one is the answer."""
+    """Start a key share refresh for the same parties, or return the pending refresh of this set."""
     return _change(caller, wallet, Operation.REFRESH, share_set, layout_of(share_set), share_set.client_ids)
 
 
 def reshare(
     *, caller: Caller, wallet: Wallet, share_set: ShareSet, layout: Layout, client_ids: list[str]
 ) -> Ceremony:
-    """New shares for another threshold or other parties of the user; client_ids: all of those in the new
-    set.
+    """Start a reshare to another threshold or other client parties. Raises `WalletError` 422.
 
-    Raises WalletError 422.
+    `client_ids` lists all client parties of the new set.
     """
     check(layout, client_ids)
     staying = len({*client_ids} & {*share_set.client_ids}) + min(layout.server, share_set.server_shares)
@@ -95,7 +94,10 @@ def sign(
     room_id: UUID | None,
     once: str = "",
 ) -> Ceremony:
-    """Have a message signed by t parties; room_id: a room that was made before. Raises WalletError."""
+    """Start a ceremony in which t parties sign `message`. Raises `WalletError`.
+
+    `room_id` is a room that was created in advance, or None to create a new room.
+    """
     try:
         chain = wallet.on_chain(address_type)
         chain.item(message, formatted=formatted, root=ExtendedPublicKey.parse(wallet.root_key, chain.curve))
@@ -117,17 +119,19 @@ def sign(
                 address_type=address_type or wallet.address_type,
             )
     except IntegrityError:
-        before = _before(caller, once)
-        if before is None:
+        existing = _before(caller, once)
+        if existing is None:
             raise WalletError(422, "room_unusable", "roomId: the room was used before") from None
-        if (before.wallet_id, order_of(before).message_hash) != (wallet.pk, message_hash):
+        if (existing.wallet_id, order_of(existing).message_hash) != (wallet.pk, message_hash):
             raise _other_call() from None
-        return before
+        return existing
 
 
 def export(*, caller: Caller, wallet: Wallet, share_set: ShareSet, recipient: str) -> Ceremony:
-    """Have the whole key opened for one party of the user. From now on the wallet counts as exported
-    (R19)."""
+    """Start a ceremony that reveals the whole key to the user's party `recipient`.
+
+    The wallet counts as exported from this moment on (R19).
+    """
     with transaction.atomic():
         Wallet.objects.filter(pk=wallet.pk, exported_at=None).update(exported_at=timezone.now())
         ceremony = _open(caller, wallet, Operation.EXPORT, share_set=share_set, recipient=recipient)
@@ -146,7 +150,7 @@ def export(*, caller: Caller, wallet: Wallet, share_set: ShareSet, recipient: st
 
 
 def make_rooms(*, size: int, count: int) -> list[UUID]:
-    """Rooms for later signatures; each is used up by the first ceremony that names it."""
+    """Create rooms for later signatures. The first ceremony that names a room uses it up."""
     return [relay.create_room(size=size).pk for _ in range(count)]
 
 
@@ -158,16 +162,18 @@ def _change(
     layout: Layout,
     client_ids: list[str],
 ) -> Ceremony:
+    """Start a refresh or a reshare of `source`, or return the identical pending ceremony."""
     expire(wallet=wallet)
     if pending := _pending(wallet, operation, source, layout, client_ids):
-        # A token that has expired before the signer came is of no use to it.
+        # Replace the stored token, which is useless to the wallet signer if it expires before the signer
+        # joins.
         Ceremony.objects.filter(pk=pending.pk, state=CeremonyState.WAITING).update(token=caller.text)
         return pending
     try:
         with transaction.atomic():
             return _open(caller, wallet, operation, layout, client_ids=client_ids, share_set=source)
     except IntegrityError:
-        # The constraint has let another call of the same moment in.
+        # A concurrent request created the pending set first, which the unique constraint detected.
         pending = _pending(wallet, operation, source, layout, client_ids)
         if pending is None:
             raise
@@ -177,7 +183,10 @@ def _change(
 def _pending(
     wallet: Wallet, operation: Operation, source: ShareSet, layout: Layout, client_ids: list[str]
 ) -> Ceremony | None:
-    """The pending ceremony that does this already. Raises WalletError 422 if it does something else (R24)."""
+    """Return the wallet's pending ceremony if it makes the same change, or None if none is pending.
+
+    Raises `WalletError` 422 if a different change is pending (R24).
+    """
     pending = Ceremony.objects.filter(new_set__wallet=wallet, new_set__state=ShareSetState.PENDING)
     ceremony = pending.select_related("new_set", "wallet").first()
     if ceremony is None:
@@ -188,9 +197,10 @@ def _pending(
 
 
 def _same(ceremony: Ceremony, operation: Operation, layout: Layout, client_ids: list[str]) -> Ceremony:
+    """Return `ceremony` if its operation, layout and parties match. Raises `WalletError` 422 if not."""
     order = order_of(ceremony)
-    asked = (operation, layout.threshold, layout.server, sorted(client_ids))
-    if asked != (order.operation, order.threshold, order.server_shares, sorted(order.client_ids)):
+    requested = (operation, layout.threshold, layout.server, sorted(client_ids))
+    if requested != (order.operation, order.threshold, order.server_shares, sorted(order.client_ids)):
         raise _busy(ceremony)
     return ceremony
 
@@ -208,7 +218,10 @@ def _open(
     message: str = "",
     **details: Any,
 ) -> Ceremony:
-    """The rows of a ceremony and its room, and a ring for the signer. layout: of the set that is made."""
+    """Create a ceremony with its room and its order, and notify the wallet signer.
+
+    `layout` describes the share set to create, if any. `details` are additional fields of the order.
+    """
     now = clock.now()
     _check_places(caller, wallet)
     with transaction.atomic():
@@ -256,13 +269,13 @@ def _open(
 
 
 def _check_places(caller: Caller, wallet: Wallet) -> None:
-    """Each open ceremony keeps parties of the signer waiting, which other applications may share.
+    """Raise `TooMany` if the user or the environment has too many open ceremonies.
 
-    Raises TooMany.
+    Each open ceremony occupies parties of the wallet signer, which other applications may share.
     """
     signer = caller.environment.signer_id
     running = Ceremony.objects.filter(signer=signer, state__in=RUNNING, expires_at__gt=clock.stamp())
-    for whose, own, limit in (
+    for scope, ceremonies, limit in (
         ("user", running.filter(wallet__user=wallet.user_id), "WALLET_CEREMONIES"),
         (
             "application",
@@ -270,18 +283,18 @@ def _check_places(caller: Caller, wallet: Wallet) -> None:
             "ENVIRONMENT_CEREMONIES",
         ),
     ):
-        if (count := own.count()) >= settings.QUORATE[limit]:
-            raise TooMany(f"{count} ceremonies of this {whose} are open: finish or cancel one", _RETRY_S)
+        if (count := ceremonies.count()) >= settings.QUORATE[limit]:
+            raise TooMany(f"{count} ceremonies of this {scope} are open: finish or cancel one", _RETRY_S)
 
 
 def signer_key(node_id: str) -> str:
-    """What rings when there is something for a wallet signer (runtime.wakeups)."""
+    """Return the key on which new work for a wallet signer is announced (`runtime.wakeups`)."""
     return f"wallet-signer:{node_id}"
 
 
-def _before(caller: Caller, once: str) -> Ceremony | None:
-    """What the caller named so before."""
-    return Ceremony.objects.filter(once=_once(caller, once)).first() if once else None
+def _before(caller: Caller, idempotency_key: str) -> Ceremony | None:
+    """Return the ceremony that the caller started earlier with this idempotency key, or None."""
+    return Ceremony.objects.filter(once=_once(caller, idempotency_key)).first() if idempotency_key else None
 
 
 def _once(caller: Caller, name: str) -> str:

@@ -1,4 +1,7 @@
-"""What becomes of ceremonies: the signer's reports, and time. Nothing here puts a share set into use."""
+"""State changes of wallet ceremonies, caused by the wallet signer's reports, cancellation or expiry.
+
+Nothing in this module activates a share set.
+"""
 
 from datetime import timedelta
 from typing import Any
@@ -21,13 +24,13 @@ RUNNING = (CeremonyState.WAITING, CeremonyState.OPEN)
 
 
 class ReportRefused(Exception):
-    """A report that does not fit its ceremony."""
+    """A wallet signer's report does not match its ceremony."""
 
 
 def joined(*, ceremony: Ceremony, server_ids: list[str], new_server_ids: list[str]) -> None:
-    """The signer's parties are in the room: whoever asked is told, and the room says what it is for.
+    """Record that the wallet signer's parties have joined the room. Repeating the report changes nothing.
 
-    Repeats change nothing.
+    The ceremony becomes open, the room gets its purpose, and the waiting client is notified.
     """
     invitation = Invitation(order_of(ceremony), (*server_ids, *new_server_ids))
     try:
@@ -42,14 +45,14 @@ def joined(*, ceremony: Ceremony, server_ids: list[str], new_server_ids: list[st
             )
             wakeups.notify([ceremony_key(ceremony)])
     except RelayError as error:
-        # A room that was made before, and is none for this.
+        # The client supplied a room that does not fit this ceremony.
         failed(ceremony=ceremony, code=error.code, detail=error.message, party="")
 
 
 def succeeded(*, ceremony: Ceremony, certificate: bytes) -> None:
-    """The parties are through. certificate: of the new share set, empty where none was made.
+    """Record that a ceremony has succeeded. `certificate` is that of the new share set, if there is one.
 
-    Raises ReportRefused for a certificate that is not of this ceremony, or of another key.
+    Raises `ReportRefused` if the certificate belongs to another ceremony or another key.
     """
     statement = _checked(ceremony, certificate) if ceremony.new_set else None
     with transaction.atomic():
@@ -60,7 +63,10 @@ def succeeded(*, ceremony: Ceremony, certificate: bytes) -> None:
 
 
 def failed(*, ceremony: Ceremony, code: str, detail: str, party: str) -> None:
-    """The signer gave up, or refused to begin. The pending set is gone; the active one signs as before."""
+    """Record that a ceremony has failed or was refused, close its room and abandon its pending share set.
+
+    The active share set continues to work.
+    """
     with transaction.atomic():
         ended = _end(ceremony, state=CeremonyState.FAILED, code=code, detail=detail, failed_party=party)
         if ended:
@@ -70,21 +76,24 @@ def failed(*, ceremony: Ceremony, code: str, detail: str, party: str) -> None:
 
 
 def cancel(*, ceremony: Ceremony) -> None:
-    """The user gives up a ceremony, and the pending set of one that has ended already."""
+    """Cancel a ceremony for its user, and abandon its pending share set even if the ceremony has ended."""
     failed(ceremony=ceremony, code="cancelled", detail="the user has cancelled it", party="")
     if ceremony.new_set_id:
         _abandon(pk=ceremony.new_set_id)
 
 
-def expire(**where: Any) -> None:
-    """End what has run too long, and give up pending sets that nobody took into use; where: of Ceremony."""
+def expire(**filters: Any) -> None:
+    """Fail overdue ceremonies, and abandon pending share sets that were not activated in time.
+
+    `filters` are lookups on `Ceremony` that restrict which ceremonies are examined.
+    """
     now = clock.now()
-    for ceremony in Ceremony.objects.filter(state__in=RUNNING, expires_at__lte=now, **where):
+    for ceremony in Ceremony.objects.filter(state__in=RUNNING, expires_at__lte=now, **filters):
         failed(
             ceremony=ceremony, code="expired", detail="not all parties came, or finished, in time", party=""
         )
     late = Ceremony.objects.filter(
-        new_set__state=ShareSetState.PENDING, new_set__until__lte=now, **where
+        new_set__state=ShareSetState.PENDING, new_set__until__lte=now, **filters
     ).values_list("new_set_id", flat=True)
     for set_id in late:
         _abandon(pk=set_id)
@@ -95,32 +104,34 @@ def order_of(ceremony: Ceremony) -> WalletOrder:
 
 
 def forget_old() -> None:
-    """Delete ceremonies that have ended long ago; those that made a share set stay with it."""
-    kept = timezone.now() - timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
-    Ceremony.objects.filter(ended_at__lt=kept, new_set=None).delete()
+    """Delete ceremonies that ended long ago, except those that created a share set."""
+    cutoff = timezone.now() - timedelta(seconds=settings.QUORATE["MAILBOX_RETENTION_S"])
+    Ceremony.objects.filter(ended_at__lt=cutoff, new_set=None).delete()
 
 
 def ceremony_key(ceremony: Ceremony) -> str:
-    """What rings when a ceremony has come further (runtime.wakeups)."""
+    """Return the key on which a ceremony's state changes are announced (`runtime.wakeups`)."""
     return f"wallet-ceremony:{ceremony.pk}"
 
 
 def _end(ceremony: Ceremony, **fields: Any) -> bool:
+    """End a running ceremony with these field values. Return False if it has already ended."""
     running = Ceremony.objects.filter(pk=ceremony.pk, state__in=RUNNING)
-    # Neither the token nor what was signed is needed any more.
+    # The token and the signed message are no longer needed, so they are erased.
     if running.update(**fields, ended_at=timezone.now(), token="", message="") != 1:
         return False
     wakeups.notify([ceremony_key(ceremony)])
     return True
 
 
-def _abandon(**which: Any) -> None:
-    ShareSet.objects.filter(state=ShareSetState.PENDING, **which).update(
+def _abandon(**filters: Any) -> None:
+    ShareSet.objects.filter(state=ShareSetState.PENDING, **filters).update(
         state=ShareSetState.ABANDONED, until=None
     )
 
 
 def _checked(ceremony: Ceremony, data: bytes) -> Statement:
+    """Verify that a certificate matches the ceremony, its parties and its key, and return its statement."""
     try:
         certificate = Certificate.parse(data)
         certificate.verify()
@@ -132,8 +143,8 @@ def _checked(ceremony: Ceremony, data: bytes) -> Statement:
     if context.domain != DOMAIN or not ran_in(context, room_id=order.room_id, binding=binding):
         raise ReportRefused("certificate: is of another ceremony")
     members = {each.node_id for each in context.participants[: context.receivers]}
-    made = (context.threshold, context.receivers)
-    if made != (order.threshold, order.participants) or not set(order.client_ids) < members:
+    layout = (context.threshold, context.receivers)
+    if layout != (order.threshold, order.participants) or not set(order.client_ids) < members:
         raise ReportRefused("certificate: is of other parties")
     wallet = ceremony.wallet
     if wallet.root_key and _root_key(wallet, statement) != wallet.root_key:
@@ -142,7 +153,7 @@ def _checked(ceremony: Ceremony, data: bytes) -> Statement:
 
 
 def _certify(ceremony: Ceremony, statement: Statement, certificate: bytes) -> None:
-    """What the parties have signed goes into the pending set, and into a wallet that had no key yet."""
+    """Store a verified certificate in the pending set, and give a new wallet its root key and address."""
     client_ids = order_of(ceremony).client_ids
     members = [each.node_id for each in statement.context.participants[: statement.context.receivers]]
     ShareSet.objects.filter(made_by=ceremony).update(

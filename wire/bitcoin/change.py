@@ -12,7 +12,7 @@ from wire.bitcoin.owner import Key
 # Bitcoin Core initially watches this many addresses of a descriptor (its default keypool).
 MAX_INDEX = 1000
 _LEGACY_MAX_INDEX = 1_000_000
-# Receiving addresses and change addresses.
+# The branches of receiving addresses and of change addresses.
 _BRANCHES = 0, 1
 
 # The vault's key of an input or output, None for other people's, and the amount in satoshis.

@@ -1,5 +1,9 @@
-"""manage.py rpc (add --vault VAULT --name NAME [--chain N] [--owner USER] [--expires-days N]
-| revoke --key ID | list)"""
+"""The management command `rpc`, which creates, revokes and lists RPC keys.
+
+manage.py rpc add --vault VAULT --name NAME [--chain N] [--owner USER] [--expires-days N]
+manage.py rpc revoke --key ID
+manage.py rpc list
+"""
 
 from datetime import timedelta
 from typing import Any
@@ -27,8 +31,8 @@ class Command(BaseCommand):
     help = "Keys by which tools ask a vault to pay (docs/ethereum.md, docs/solana.md)."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        acts = parser.add_subparsers(dest="act", required=True)
-        add = acts.add_parser("add", help="print a new key, once: a URL, and a token for Solana")
+        subcommands = parser.add_subparsers(dest="act", required=True)
+        add = subcommands.add_parser("add", help="print a new key, once: a URL, and a token for Solana")
         add.add_argument("--vault", required=True, help="its id")
         add.add_argument("--name", required=True, help="of who will have it")
         add.add_argument("--chain", type=whole_number(1, _MAX_CHAIN), default=1, help="default: %(default)s")
@@ -38,13 +42,15 @@ class Command(BaseCommand):
             help="username of the member with whose account the key ends; default: the first administrator",
         )
         add.add_argument("--expires-days", type=whole_number(1, _MAX_DAYS), help="default: no expiry")
-        acts.add_parser("revoke").add_argument("--key", required=True, help="the part before the colon")
-        acts.add_parser("list")
+        subcommands.add_parser("revoke").add_argument(
+            "--key", required=True, help="the part before the colon"
+        )
+        subcommands.add_parser("list")
 
     def handle(self, *args: Any, **options: Any) -> None:
-        acts = {"add": _add, "revoke": _revoke, "list": _list}
+        handlers = {"add": _add, "revoke": _revoke, "list": _list}
         with service_errors():
-            print_json(self.stdout, **acts[options["act"]](options))
+            print_json(self.stdout, **handlers[options["act"]](options))
 
 
 def _add(options: dict[str, Any]) -> dict[str, Any]:
@@ -53,7 +59,7 @@ def _add(options: dict[str, Any]) -> dict[str, Any]:
     if vault is None:
         raise CommandError(f"there is no vault {options['vault']}")
     days = options["expires_days"]
-    made = make_key(
+    new_key = make_key(
         actor=shell_actor(),
         vault=vault,
         name=options["name"],
@@ -61,15 +67,15 @@ def _add(options: dict[str, Any]) -> dict[str, Any]:
         expires_at=timezone.now() + timedelta(days=days) if days else None,
     )
     return {
-        "key": str(made.key.id),
-        "url": made.url(options["chain"]),
-        "token": made.token,
-        **_ends(made.key),
+        "key": str(new_key.key.id),
+        "url": new_key.url(options["chain"]),
+        "token": new_key.token,
+        **_ends(new_key.key),
     }
 
 
 def _ends(key: RpcKey) -> dict[str, str | None]:
-    """Return what ends the key without a revocation."""
+    """Return the key's owner and expiry, either of which can end the key without a revocation."""
     return {
         "owner": key.owner.user.get_username() if key.owner else None,
         "expires_at": key.expires_at.isoformat() if key.expires_at else None,
@@ -90,12 +96,12 @@ def _list(_: dict[str, Any]) -> dict[str, Any]:
     return {
         "keys": [
             {
-                "key": str(each.id),
-                "name": each.name,
-                "vault": str(each.vault_id),
-                "revoked": bool(each.revoked_at),
-                **_ends(each),
+                "key": str(key.id),
+                "name": key.name,
+                "vault": str(key.vault_id),
+                "revoked": bool(key.revoked_at),
+                **_ends(key),
             }
-            for each in rows
+            for key in rows
         ]
     }

@@ -1,4 +1,7 @@
-"""manage.py wallets (create-environment | add-issuer | remove-issuer | token) ..."""
+"""The management command `wallets`, which manages wallet environments and their token issuers.
+
+manage.py wallets (create-environment | add-issuer | remove-issuer | token) ...
+"""
 
 from pathlib import Path
 from typing import Any
@@ -24,8 +27,8 @@ class Command(BaseCommand):
     help = "Environments of wallets, and who signs the tokens of their users."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        acts = parser.add_subparsers(dest="act", required=True)
-        create = acts.add_parser("create-environment")
+        subcommands = parser.add_subparsers(dest="act", required=True)
+        create = subcommands.add_parser("create-environment")
         create.add_argument("--organisation", required=True, help="its id")
         create.add_argument("--name", required=True)
         create.add_argument("--signer", required=True, help="id of the node that runs `wallet-signer`")
@@ -34,28 +37,28 @@ class Command(BaseCommand):
         create.add_argument(
             "--test-issuer", action="store_true", help="let this site sign tokens; embedded only"
         )
-        add = acts.add_parser("add-issuer")
+        add = subcommands.add_parser("add-issuer")
         add.add_argument("--environment", required=True, help="its id")
         add.add_argument("--issuer", required=True, help="the tokens' claim iss")
         add.add_argument("--algorithm", choices=ALGORITHMS, required=True)
         add.add_argument("--public-key", type=Path, required=True, help="a file in PEM")
         add.add_argument("--audience", default="", help="the claim aud, where it is to be checked")
-        remove = acts.add_parser("remove-issuer")
+        remove = subcommands.add_parser("remove-issuer")
         remove.add_argument("--key", type=whole_number(1, 2**63 - 1), required=True, help="its number")
-        token = acts.add_parser("token", help="a token of the test issuer; embedded only")
+        token = subcommands.add_parser("token", help="a token of the test issuer; embedded only")
         token.add_argument("--environment", required=True, help="its id")
         token.add_argument("--user", required=True, help="any name")
         token.add_argument("--hours", type=whole_number(1, 1_000_000), default=24)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        acts = {
+        handlers = {
             "create-environment": _create,
             "add-issuer": _add_issuer,
             "remove-issuer": _remove_issuer,
             "token": _token,
         }
         with service_errors():
-            print_json(self.stdout, **acts[options["act"]](options))
+            print_json(self.stdout, **handlers[options["act"]](options))
 
 
 def _create(options: dict[str, Any]) -> dict[str, Any]:
@@ -69,14 +72,14 @@ def _create(options: dict[str, Any]) -> dict[str, Any]:
         signer=signer,
         custodial=options["custodial"],
     )
-    shown: dict[str, Any] = {"environment_id": str(environment.pk)}
+    output: dict[str, Any] = {"environment_id": str(environment.pk)}
     if options["test_issuer"]:
         issuer = own_issuer.issuer()
         environments.add_issuer(actor=shell_actor(), environment=environment, issuer=issuer)
-        shown["issuer"] = vars(issuer)
+        output["issuer"] = vars(issuer)
         if options["user"]:
-            shown |= _token({**options, "environment": str(environment.pk), "hours": 24})
-    return shown
+            output |= _token({**options, "environment": str(environment.pk), "hours": 24})
+    return output
 
 
 def _add_issuer(options: dict[str, Any]) -> dict[str, Any]:
