@@ -1,9 +1,9 @@
-"""What a node checks for itself before it approves and before its first protocol message (docs/protocol.md,
-section 7).
+"""The checks that a signer node runs before it approves a request and before its first protocol message.
 
-Each check has a refusal code of its own. Nothing that the coordinator says is believed: keys come from pins
-and certificates, these from the anchor, the digest from the text itself, approvals from their signatures,
-time from the node's clock.
+`signers/checks/request_checks.py` runs them in order, and section 7 of docs/protocol.md lists them. Each
+check has its own refusal code. The node trusts nothing that the coordinator says: it takes keys from its pins
+and from certificates, verifies certificates back to its trust anchor, computes the digest from the intent's
+text, verifies the signature of every approval, and uses its own clock.
 """
 
 from signers.checks.checked_request import CheckedRequest

@@ -1,4 +1,4 @@
-"""The chain of certificates from the anchor to the sets that a request rests on (R3, R6, R25)."""
+"""Verification of the certificate chain from a request's share sets to the trust anchor (R3, R6, R25)."""
 
 from collections.abc import Iterable
 
@@ -15,7 +15,10 @@ from wire.manifest import Manifest
 
 
 def known_anchor(anchors: Anchors, intent: Intent, data_key: DataKey) -> AnchorRecord:
-    """What the node knows of the vault. Raises Refusal: no_anchor, organisation_mismatch, key_mismatch."""
+    """Return the stored trust anchor of the intent's vault, after checking that the intent agrees with it.
+
+    Raises Refusal: no_anchor, organisation_mismatch, key_mismatch.
+    """
     record = anchors.get(intent.vault_id, data_key)
     if record is None:
         raise Refusal(
@@ -32,18 +35,22 @@ def known_anchor(anchors: Anchors, intent: Intent, data_key: DataKey) -> AnchorR
 
 
 def read_certificates(offered: Iterable[bytes]) -> list[Certificate]:
-    """Those that parse; what does not proves nothing."""
-    found = []
+    """Parse encoded certificates without verifying them, and skip the malformed ones."""
+    certificates = []
     for data in offered:
         try:
-            found.append(Certificate.parse(data))
+            certificates.append(Certificate.parse(data))
         except MPCError:
             continue
-    return found
+    return certificates
 
 
 class Proofs:
-    """What can be proved with the certificates that the node has and those that somebody offers."""
+    """A verifier of one vault's certificates.
+
+    It builds a chain to the trust anchor from the certificates that the node already trusts and from the
+    untrusted certificates in `offered`.
+    """
 
     def __init__(
         self, anchors: Anchors, data_key: DataKey, anchor: Anchor, offered: Iterable[Certificate] = ()
@@ -54,17 +61,18 @@ class Proofs:
         self._offered = {certificate.hash(): certificate for certificate in offered}
 
     def offer(self, certificate: Certificate) -> None:
-        """Add a certificate that proves nothing by itself."""
+        """Add an untrusted certificate that may be used as a link in a chain."""
         self._offered[certificate.hash()] = certificate
 
     def certified(self, certificate_hash: bytes, code: str) -> Certificate:
-        """The certificate of this hash, verified back to the anchor and trusted from now on.
+        """Return the certificate with this hash, verified back to the trust anchor.
 
-        Raises Refusal with the given code.
+        All certificates on the verified path are stored as trusted. Raises Refusal with `code` if there is no
+        valid path.
         """
         known = self._anchors.certificate(certificate_hash, self._data_key)
         if known is not None:
-            self._check_keys(known, code)  # it could be another vault's
+            self._check_keys(known, code)  # The trusted certificate could belong to another vault.
             return known
         try:
             path = verify_path(*self._path(certificate_hash))
@@ -78,30 +86,32 @@ class Proofs:
         return path[0]
 
     def _check_keys(self, certificate: Certificate, code: str) -> None:
+        """Refuse a certificate whose root keys or chain codes differ from those of the trust anchor."""
         if expected_keys(certificate.statement) != self._anchor.root_keys:
             raise Refusal(code, "the certificate is for other root keys or chain codes than the anchor's")
 
     def _path(self, tip: bytes) -> tuple[dict[bytes, Certificate], bytes, frozenset[bytes]]:
-        """What `verify_path` needs: only the certificates from `tip` to the first trusted one."""
-        found: dict[bytes, Certificate] = {}
-        wanted = tip
-        while wanted not in found:
-            trusted = self._anchors.certificate(wanted, self._data_key)
-            certificate = trusted or self._offered.get(wanted)
+        """Collect the certificates from `tip` back to the first trusted one, for `verify_path`."""
+        chain: dict[bytes, Certificate] = {}
+        next_hash = tip
+        while next_hash not in chain:
+            trusted = self._anchors.certificate(next_hash, self._data_key)
+            certificate = trusted or self._offered.get(next_hash)
             if certificate is None:
                 break
-            found[wanted] = certificate
-            if trusted is not None or wanted == self._anchor.certificate_hash:
-                return found, tip, frozenset({wanted})
-            wanted = certificate.statement.context.previous_certificate_hash
-        return found, tip, frozenset()
+            chain[next_hash] = certificate
+            if trusted is not None or next_hash == self._anchor.certificate_hash:
+                return chain, tip, frozenset({next_hash})
+            next_hash = certificate.statement.context.previous_certificate_hash
+        return chain, tip, frozenset()
 
 
 def check_source(source: GroupReference, manifest: Manifest, certificate: Certificate) -> None:
-    """Is this the certificate of the set that the intent names, held by the roster that was shown?
+    """Check that `certificate` describes the source share set that the intent names, and the holders in
+    `manifest`.
 
-    Source holders need no pin of their own (R5): the certificate, proved back to the anchor, fixes their
-    keys. Raises Refusal source_mismatch.
+    Source holders need no pin on this node (R5), because the certificate, which was verified back to the
+    trust anchor, contains their keys. Raises Refusal source_mismatch.
     """
     context = certificate.statement.context
     pairs = (
@@ -127,10 +137,12 @@ def check_newest(
     *,
     retired_too: bool = False,
 ) -> None:
-    """Test 47: a set that a later one took the place of, or that was retired, neither deals nor decides.
+    """Refuse a share set that a later set has replaced or that was retired: it may neither deal nor vote
+    (test 47).
 
-    epoch: of the set that the reference names, 0 for none; side: source or target; retired_too: accept a
-    retired set, as the target of an Erase. Raises Refusal: SIDE_superseded, SIDE_retired.
+    `epoch` is the epoch of the set that `reference` names, or 0 if it names none. `side` is "source" or
+    "target". With `retired_too` a retired set is accepted, as the target of an Erase. Raises Refusal:
+    SIDE_superseded, SIDE_retired.
     """
     group_id, named = reference.group_id, NewestSet(epoch, reference.certificate_hash)
     newest = anchors.newest(group_id)

@@ -1,4 +1,4 @@
-"""What each type of request may do to groups, epochs and holders (R11, R16, R26; tests 37, 44, 46)."""
+"""The rules for what each request type may change (R11, R16, R26; tests 37, 44, 46)."""
 
 from mpc.certificate import Certificate
 from signers.errors import Refusal
@@ -24,7 +24,7 @@ _WHOLE_ROSTER_VOTES = (REFRESH, ROLE_CHANGE, POLICY_CHANGE, EXPORT, ERASE)
 
 
 def check_first(intent: Intent, manifest: Manifest) -> None:
-    """The first set of a key: made by its holders, or of a key that one of them brings.
+    """Check a KeyGen or an Import, which creates the first share set of a key.
 
     Raises Refusal: wrong_role, wrong_epoch, wrong_target_set, bad_retires, bad_importer, service_has_key.
     """
@@ -43,10 +43,11 @@ def check_first(intent: Intent, manifest: Manifest) -> None:
 def check_change(
     intent: Intent, source: GroupReference, held: Certificate | None, anchor: Anchor, manifest: Manifest
 ) -> None:
-    """Whether this type may take this source to that target, for every type that has a source.
+    """Check that the request's type allows this source and this target. It covers all types that have a
+    source.
 
-    source: the intent's; held: the verified certificate of the set that the target group holds now, None for
-    a group without shares; manifest: the target's. Raises Refusal.
+    `source` is the intent's source and `manifest` is the target's roster. `held` is the verified certificate
+    of the share set that the target group holds now, or None if the group has no shares. Raises Refusal.
     """
     if intent.type == KEY_GEN_FROM_KEY_GROUP:
         _check_key_gen_from_key_group(intent, source, anchor)
@@ -65,18 +66,23 @@ def check_change(
 
 
 def check_eligible(intent: Intent, source: Manifest, needed: int) -> None:
-    """Those who may vote and deal are source holders, and enough; needed: by the policy (R21)."""
+    """Check that the intent's eligible voters and dealers are source holders, and that there are enough
+    (R21).
+
+    `needed` is the number of approvals that the vault policy requires. Raises Refusal bad_eligible.
+    """
     strangers = [node_id for node_id in intent.eligible if node_id not in source.node_ids]
     if strangers:
         raise Refusal("bad_eligible", f"{strangers[0]} is no holder of the source group")
     if intent.type in _WHOLE_ROSTER_VOTES and set(intent.eligible) != set(source.node_ids):
         raise Refusal("bad_eligible", f"every holder of the source group has a vote in a {intent.type}")
-    # A Refresh is everybody's vote; the others need so many of the eligible (wire.electorate).
+    # A Refresh needs every holder's vote. The other types need `needed` eligible holders (wire.electorate).
     if len(intent.eligible) < max(source.threshold, 0 if intent.type == REFRESH else needed):
         raise Refusal("bad_eligible", f"{len(intent.eligible)} eligible holders are too few")
 
 
 def _check_key_gen_from_key_group(intent: Intent, source: GroupReference, anchor: Anchor) -> None:
+    """Check that the Main group deals shares to a new Signing or Recovery group."""
     if source.group_id != anchor.main_group_id:
         raise Refusal("source_not_main", "only the Main group gives other groups their shares (R16)")
     if intent.target.role not in ("signing", "recovery"):
@@ -89,6 +95,7 @@ def _check_key_gen_from_key_group(intent: Intent, source: GroupReference, anchor
 def _check_recovery(
     intent: Intent, source: GroupReference, held: Certificate | None, anchor: Anchor, manifest: Manifest
 ) -> None:
+    """Check that a Recovery group either replaces nodes of the Main group or creates a new Main group."""
     if source.role != "recovery" or source.group_id == anchor.main_group_id:
         raise Refusal("source_not_recovery", "a Recovery starts from a recovery group")
     if intent.target.role != "main":
@@ -98,7 +105,8 @@ def _check_recovery(
         current = _next_epoch(intent, held)
         before, after = list(holders_of(current)), list(manifest.node_ids)
         new_of = _check_replacements(intent, before, after)
-        # Tests 44 and 46: it brings replaced holders back, at their places, and changes nothing else.
+        # Tests 44 and 46: a Recovery puts new nodes at the positions of replaced ones and changes nothing
+        # else.
         if [new_of.get(node_id, node_id) for node_id in before] != after:
             raise Refusal("members_changed", "a Recovery only puts new nodes in the place of old ones")
         if not intent.replaces:
@@ -109,14 +117,15 @@ def _check_recovery(
         _check_new_group(intent)
         if intent.replaces:
             raise Refusal("bad_replacement", "a new group has no nodes to replace")
-        # R26: the lost Main group is what this Recovery takes the place of.
-        if [each.group_id for each in intent.retires] != [anchor.main_group_id]:
+        # R26: this Recovery replaces the lost Main group, so it retires exactly that group.
+        if [retired.group_id for retired in intent.retires] != [anchor.main_group_id]:
             raise Refusal("bad_retires", "a Recovery into another group retires the Main group, nothing else")
 
 
 def _check_in_place(
     intent: Intent, source: GroupReference, held: Certificate | None, anchor: Anchor, manifest: Manifest
 ) -> None:
+    """Check a Refresh or a Reshare, in which a group replaces its own share set by one of the next epoch."""
     if intent.target.group_id != source.group_id:
         raise Refusal("not_in_place", f"a {intent.type} changes the group that deals, no other")
     if intent.target.certificate_hash != source.certificate_hash:
@@ -160,6 +169,9 @@ def _check_sign(intent: Intent, source: GroupReference) -> None:
 
 
 def _check_decree(intent: Intent, source: GroupReference, held: Certificate | None, anchor: Anchor) -> None:
+    """Check a PolicyChange or a RoleChange: the right group must decide, and a promoted group must hold
+    shares.
+    """
     if intent.type == POLICY_CHANGE:
         if source.group_id != anchor.main_group_id:
             raise Refusal("source_not_main", "the Main group decides about the policy (R12)")
@@ -177,6 +189,7 @@ def _check_decree(intent: Intent, source: GroupReference, held: Certificate | No
 
 
 def _check_certified_target(intent: Intent, held: Certificate, fate: str) -> None:
+    """Check that the intent's target matches its certificate `held`. `fate` is a verb for the message."""
     context, target = held.statement.context, intent.target
     certified = (context.role, context.epoch, context.manifest_hash, context.threshold, context.receivers)
     if certified != (
@@ -190,7 +203,10 @@ def _check_certified_target(intent: Intent, held: Certificate, fate: str) -> Non
 
 
 def _roles_now(source: GroupReference, anchor: Anchor) -> set[str]:
-    """A change of role makes no new set, so a set's certificate may tell an older role of its group."""
+    """Return the roles that the source group can have now.
+
+    A RoleChange creates no new share set, so a set's certificate may show an earlier role of its group.
+    """
     if source.group_id == anchor.main_group_id:
         return {source.role, "main"}
     return {"signing", "main"} if source.role == "main" else {source.role}
@@ -202,6 +218,7 @@ def _check_other_group(intent: Intent, source: GroupReference) -> None:
 
 
 def _check_new_group(intent: Intent) -> None:
+    """Check that the target is a group without shares, whose first set will have epoch 1."""
     if intent.target.certificate_hash:
         raise Refusal("wrong_target_set", "a new group holds no set yet")
     if intent.target.epoch != 1:
@@ -209,6 +226,7 @@ def _check_new_group(intent: Intent) -> None:
 
 
 def _next_epoch(intent: Intent, held: Certificate | None) -> Certificate:
+    """Check that the target's epoch directly follows the epoch of `held`, and return `held`."""
     if held is None:
         raise Refusal("wrong_target_set", "the set that the group holds now is not named")
     if intent.target.epoch != held.statement.context.epoch + 1:
@@ -221,7 +239,7 @@ def _next_epoch(intent: Intent, held: Certificate | None) -> Certificate:
 
 
 def _check_same_threshold(intent: Intent, current: Certificate) -> None:
-    # Test 37.
+    # Test 37: only a Reshare may change the threshold.
     if intent.target.threshold != current.statement.context.threshold:
         raise Refusal(
             "threshold_changed",
@@ -231,8 +249,12 @@ def _check_same_threshold(intent: Intent, current: Certificate) -> None:
 
 
 def _check_replacements(intent: Intent, before: list[str], after: list[str]) -> dict[str, str]:
-    """Old -> new node ids, each old one a holder that leaves and each new one a holder that comes."""
-    new_of = {each.old: each.new for each in intent.replaces}
+    """Validate the intent's node replacements, and return a mapping from old to new node id.
+
+    Each old node must be a holder that leaves, and each new node must be a holder that joins. `before` and
+    `after` are the node ids of the group.
+    """
+    new_of = {replacement.old: replacement.new for replacement in intent.replaces}
     if len(new_of) != len(intent.replaces) or len(set(new_of.values())) != len(new_of):
         raise Refusal("bad_replacement", "a node is replaced, or takes a place, twice")
     for old, new in new_of.items():
@@ -250,6 +272,7 @@ def _set_of(group_id: str, certificate: Certificate) -> RetiredSets:
 
 
 def _check_retires(intent: Intent, expected: tuple[RetiredSets, ...]) -> None:
-    # R26: shares are erased by this list, so it names what the request itself replaces and nothing else.
+    """Check that the intent retires exactly the `expected` share sets."""
+    # R26: nodes erase the shares in this list, so it must name exactly what the request replaces.
     if intent.retires != expected:
         raise Refusal("bad_retires", f"a {intent.type} cannot retire these share sets")

@@ -1,6 +1,7 @@
-"""What rules ask of what is signed: the same entries in policy.toml and in policies of the node's own API.
+"""The conditions that a rule can put on a signature: scheme, hash algorithm, key path and blind signing.
 
-They share words and no authority (R2).
+Rules in policy.toml and policies of the node's own API use the same entries. They share only this syntax:
+neither gives any authority to the other (R2).
 """
 
 from dataclasses import dataclass
@@ -17,20 +18,22 @@ from wire.schemes import ECDSA
 
 
 def _paths(fields: Fields, name: str) -> tuple[tuple[int, ...], ...]:
-    """Texts like m/0/7, or lists of steps, as policies of the API are stored."""
-    given = fields.list(name, max_length=MAX_FILE_BYTES)
+    """Parse derivation paths. Each is a text like m/0/7, or a list of indices as the API stores it."""
+    entries = fields.list(name, max_length=MAX_FILE_BYTES)
     try:
-        return tuple(parse_path(path_text(each) if isinstance(each, list) else str(each)) for each in given)
+        return tuple(
+            parse_path(path_text(entry) if isinstance(entry, list) else str(entry)) for entry in entries
+        )
     except InvalidParameters as error:
         raise WireError(fields.path(name), error.detail) from None
 
 
 @dataclass(frozen=True, kw_only=True)
 class Signing(Table):
-    """What may be signed; all entries have to allow it.
+    """The conditions of a rule on what is signed. A batch must meet all of them.
 
-    paths: of keys, each with all keys below it; bare_digests: also messages that hide what they
-    stand for (wire.opaque, R18).
+    `paths` lists the allowed keys; each path includes all keys below it. `bare_digests` also allows blind
+    signing of digests and of messages that hide their meaning (`wire/opaque.py`, R18).
     """
 
     schemes: Annotated[tuple[str, ...], texts(tuple(PROTOCOLS))] = tuple(PROTOCOLS)
@@ -39,16 +42,17 @@ class Signing(Table):
     bare_digests: bool = False
 
     def allows(self, batch: Batch) -> bool:
+        """Return whether the batch meets all conditions."""
         return (
             batch.scheme in self.schemes
-            # Only ECDSA leaves the choice to its caller.
+            # Only ECDSA lets the caller choose the hash algorithm.
             and (batch.scheme != ECDSA or batch.hash in self.hash_algos)
             and (self.bare_digests or not batch.opaque)
             and all(self._reaches(item, batch) for item in batch.items)
         )
 
     def allows_all_of(self, other: "Signing") -> bool:
-        """Whether `allows` is true of all that the other allows."""
+        """Return whether these conditions allow every batch that `other` allows."""
         return (
             {*self.schemes} >= {*other.schemes}
             and ({*self.hash_algos} >= {*other.hash_algos} or ECDSA not in other.schemes)
@@ -57,7 +61,9 @@ class Signing(Table):
         )
 
     def _reaches(self, item: BatchItem, batch: Batch) -> bool:
-        # The keys of m/0 and m/1 differ by a scalar that everybody can compute: as a tweak it makes one of
-        # the other. Those for payloads are not the caller's, but of the key's own taproot address.
+        """Return whether the key that would sign `item` is at or below one of the allowed paths."""
+        # The keys at m/0 and m/1 differ by a scalar that anybody can compute, so a caller's tweak can turn
+        # one key into another and needs the path "m". The tweaks of payloads do not come from the caller:
+        # they lead to the key's own taproot address.
         reached = () if item.tweaks and not batch.payloads else item.path
         return any(reached[: len(path)] == path for path in self.paths)

@@ -1,4 +1,4 @@
-"""What this node's store adds to the description of a request (wire.summaries.documents.Context)."""
+"""The facts from this node's store that the description of a request needs (`wire/summaries/`)."""
 
 from signers.coordinator.answers import Documents
 from signers.store.store import Store
@@ -10,17 +10,23 @@ from wire.summaries.documents import Context, ParsedDocuments, Quorum
 
 
 def weakens_protection(store: Store, intent: Intent, documents: Documents) -> bool:
-    """Return whether the description of a request with valid documents has an alarm."""
-    # A Sign changes nothing, and is frequent.
+    """Return whether a request weakens the vault's protection, that is, whether its description has an alarm.
+
+    The documents must already have been validated.
+    """
+    # A Sign changes no protection. It is also the most frequent request, so it is not parsed again.
     if intent.sign is not None:
         return False
-    return any(each.alarm for each in changes(parsed(documents, context_of(store, intent))))
+    return any(change.alarm for change in changes(parsed(documents, context_of(store, intent))))
 
 
 def parsed(documents: Documents, context: Context) -> ParsedDocuments:
-    """Parse the texts of a request. Raises CanonicalError, and WireError also if the intent names others."""
+    """Parse the JSON texts of a request, and check them against the hashes in the intent.
+
+    Raises CanonicalError or WireError.
+    """
     source, new_policy = documents.source_manifest, documents.new_policy
-    found = ParsedDocuments(
+    parsed_documents = ParsedDocuments(
         Intent.parse(documents.intent.encode()),
         Manifest.parse(documents.manifest.encode()),
         Manifest.parse(source.encode()) if source else None,
@@ -28,14 +34,15 @@ def parsed(documents: Documents, context: Context) -> ParsedDocuments:
         VaultPolicy.parse(new_policy.encode()) if new_policy else None,
         context,
     )
-    found.check_hashes()
-    return found
+    parsed_documents.check_hashes()
+    return parsed_documents
 
 
 def context_of(store: Store, intent: Intent) -> Context:
+    """Return what only the store can tell about a request: a freeze that it lifts, or the old Main quorum."""
     if intent.type == POLICY_CHANGE:
         freezes = store.freezes.standing(intent.vault_id)
-        return Context(lifts_freeze=any(each.time < intent.not_before for each in freezes))
+        return Context(lifts_freeze=any(freeze.time < intent.not_before for freeze in freezes))
     if intent.type == RECOVERY and intent.retires:
         return Context(old_main=_quorum(store, intent.retires[0].group_id))
     if intent.type == ROLE_CHANGE:
@@ -45,6 +52,7 @@ def context_of(store: Store, intent: Intent) -> Context:
 
 
 def _quorum(store: Store, group_id: str) -> Quorum | None:
+    """Return the threshold and size of a group's newest known share set, or None if no set is known."""
     certificate = store.anchors.newest_certificate(group_id)
     if certificate is None:
         return None

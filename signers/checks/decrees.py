@@ -1,10 +1,10 @@
-"""What the holders of a vault decided without a ceremony, applied to its anchor (R12, R16).
+"""Verification of governance changes, which update a vault's trust anchor without a ceremony (R12, R16).
 
-A node learns of a changed policy or Main group from the documents of a later request. It believes the
-holders' signatures and nothing else. A decree that does not start from what the node knows is passed over:
-the anchor that it pinned may be newer. So is a change of the Main group that was asked for before the one
-that the node knows of, lest an old one, shown again, make a former Main group the present one. Who holds
-shares of an older set only decides nothing.
+A node learns of a new vault policy or Main group from the documents of a later request, and trusts only the
+holders' signatures. It skips a change that does not start from the state that it knows, because the anchor
+that it pinned may be newer. It also skips a change of the Main group that was requested before the last one
+that it knows; otherwise a replayed change could make a former Main group the current one. Holders who have
+only shares of an older set cannot decide anything.
 """
 
 from collections.abc import Callable, Collection, Iterable
@@ -33,24 +33,26 @@ Known = Callable[[bytes], Collection[Approval | PasskeyApproval]]
 
 def apply_decrees(
     anchors: Anchors,
-    known: Known,
+    load_decisions: Known,
     peers: Peers,
     proofs: Proofs,
     vault_id: str,
-    decrees: Iterable[DecreeDocuments],
-    keep: Callable[[DecreeDocuments], None],
+    changes: Iterable[DecreeDocuments],
+    save: Callable[[DecreeDocuments], None],
 ) -> None:
-    """Verify and apply what is new among `decrees`, the oldest first; proofs: of this vault.
+    """Verify the governance changes that are new to this node, oldest first, and apply them to the trust
+    anchor.
 
-    known: the decisions about a digest that this node keeps, of nodes and of passkeys; keep: takes each one
-    that is applied. Raises Refusal bad_decree, and anchor_tampered.
+    `proofs` verifies the certificates of this vault. `load_decisions` returns the node decisions and passkey
+    votes that this node has stored for a digest. `save` is called with each change before it is applied.
+    Raises Refusal: bad_decree, anchor_tampered.
     """
-    for decree in decrees:
+    for documents in changes:
         record = anchors.get(vault_id, peers.data_key)
         if record is None:
             return
         try:
-            _apply(anchors, known, peers, proofs, record.anchor, decree, keep)
+            _apply(anchors, load_decisions, peers, proofs, record.anchor, documents, save)
         except (CanonicalError, WireError, MPCError) as error:
             raise Refusal("bad_decree", str(error)) from None
         except Refusal as error:
@@ -58,53 +60,57 @@ def apply_decrees(
 
 
 def past_main_changes(
-    peers: Peers, proofs: Proofs, anchor: Anchor, decrees: Iterable[DecreeDocuments]
+    peers: Peers, proofs: Proofs, anchor: Anchor, changes: Iterable[DecreeDocuments]
 ) -> list[Intent]:
-    """Return the valid changes of the Main group among `decrees` that the anchor already reflects."""
-    found = []
-    for decree in decrees:
+    """Return the intents of the valid changes of the Main group that the trust anchor already reflects."""
+    intents = []
+    for documents in changes:
         try:
-            intent = Intent.parse(decree.intent.encode())
+            intent = Intent.parse(documents.intent.encode())
             if intent.vault_id != anchor.vault_id or intent.source is None or is_later(intent, anchor):
                 continue
             if intent.type == ROLE_CHANGE:
-                # The anchor does not say which group was Main at that time.
+                # The anchor does not record which group was Main at that time.
                 earlier = replace(anchor, main_group_id=intent.source.group_id)
-                _check_decided(peers, proofs, earlier, intent, intent.source, decree, ())
-                found.append(intent)
+                _check_decided(peers, proofs, earlier, intent, intent.source, documents, ())
+                intents.append(intent)
             elif intent.type == RECOVERY:
-                _check_recovered(peers, proofs, intent, decree)
-                found.append(intent)
+                _check_recovered(peers, proofs, intent, documents)
+                intents.append(intent)
         except (CanonicalError, WireError, MPCError, Refusal):
             continue
-    return found
+    return intents
 
 
 def _apply(
     anchors: Anchors,
-    known: Known,
+    load_decisions: Known,
     peers: Peers,
     proofs: Proofs,
     anchor: Anchor,
-    decree: DecreeDocuments,
-    keep: Callable[[DecreeDocuments], None],
+    documents: DecreeDocuments,
+    save: Callable[[DecreeDocuments], None],
 ) -> None:
-    intent = Intent.parse(decree.intent.encode())
+    """Verify one governance change and apply it, or skip it if it does not start from the anchor's state."""
+    intent = Intent.parse(documents.intent.encode())
     if (intent.vault_id, intent.organisation_id) != (anchor.vault_id, anchor.organisation_id):
         raise Refusal("vault_mismatch", "the decree is of another vault")
     if intent.source is None or not _follows(intent, intent.source, anchor):
         return
     if moves_main(intent, anchor):
-        certificate = _check_recovered(peers, proofs, intent, decree)
+        certificate = _check_recovered(peers, proofs, intent, documents)
         anchors.trust(certificate, anchor.vault_id, peers.data_key, group_id=intent.target.group_id)
         anchors.retire(anchor.vault_id, intent.retires)
     else:
         check_newest(anchors, anchor.vault_id, intent.source, intent.source.epoch, "source")
         check_newest(anchors, anchor.vault_id, intent.target, intent.target.epoch, "target")
-        taken_back = {each.node_id for each in known(intent.digest()) if each.decision != APPROVE}  # R13
-        _check_decided(peers, proofs, anchor, intent, intent.source, decree, taken_back)
-    # Before the anchor: what this node goes by from now on it can always prove.
-    keep(decree)
+        withdrawn = {
+            each.node_id for each in load_decisions(intent.digest()) if each.decision != APPROVE
+        }  # R13
+        _check_decided(peers, proofs, anchor, intent, intent.source, documents, withdrawn)
+    # The change is saved before the anchor is updated, so that the node can always prove the state that it
+    # enforces.
+    save(documents)
     if intent.type == POLICY_CHANGE:
         anchors.change_policy(intent, peers.data_key)
     else:
@@ -112,13 +118,13 @@ def _apply(
 
 
 def _follows(intent: Intent, source: GroupReference, anchor: Anchor) -> bool:
-    """Whether the decree starts from what the node knows now."""
+    """Return whether the governance change starts from the state in the node's trust anchor."""
     if intent.type == POLICY_CHANGE:
         return intent.policy_hash == anchor.policy_hash
     if not is_later(intent, anchor):
         return False
     if intent.type == ROLE_CHANGE:
-        # From a Recovery group where Main is lost (R16).
+        # A Recovery group may decide if the Main group is lost (R16).
         from_here = source.group_id == anchor.main_group_id or source.role == "recovery"
         return from_here and intent.target.group_id != anchor.main_group_id
     return moves_main(intent, anchor) and anchor.main_group_id in {each.group_id for each in intent.retires}
@@ -130,28 +136,34 @@ def _check_decided(
     anchor: Anchor,
     intent: Intent,
     source: GroupReference,
-    decree: DecreeDocuments,
-    taken_back: Collection[str],
+    documents: DecreeDocuments,
+    withdrawn: Collection[str],
 ) -> None:
-    """A change of policy or role: the votes were won."""
+    """Check that a PolicyChange or a RoleChange is valid and has enough approvals.
+
+    `withdrawn` holds the ids of the holders whose approvals no longer count.
+    """
     certificate = proofs.certified(source.certificate_hash, "source_not_certified")
-    source_manifest = peers.manifest(decree.source_manifest, intent, source)
+    source_manifest = peers.manifest(documents.source_manifest, intent, source)
     check_source(source, source_manifest, certificate)
-    manifest = peers.manifest(decree.manifest, intent, intent.target)
+    manifest = peers.manifest(documents.manifest, intent, intent.target)
     held = proofs.certified(intent.target.certificate_hash, "target_not_certified")
     check_change(intent, source, held, anchor, manifest)
-    policy = check_policy(decree.policy, intent)
-    check_new_policy(decree.new_policy, intent)
+    policy = check_policy(documents.policy, intent)
+    check_new_policy(documents.new_policy, intent)
     check_eligible(intent, source_manifest, policy.required_approvals)
     cards = holder_cards(manifest, source_manifest)
-    approved = approvals(readable_decisions(decree.decisions), intent, intent.digest(), cards)
-    check_votes(intent, manifest, policy, approved.difference(taken_back))
+    approved = approvals(readable_decisions(documents.decisions), intent, intent.digest(), cards)
+    check_votes(intent, manifest, policy, approved.difference(withdrawn))
 
 
-def _check_recovered(peers: Peers, proofs: Proofs, intent: Intent, decree: DecreeDocuments) -> Certificate:
-    """A Recovery into another group: its final certificate says that everybody went along."""
-    certificate = Certificate.parse(decree.certificate)
-    manifest = peers.manifest(decree.manifest, intent, intent.target)
+def _check_recovered(peers: Peers, proofs: Proofs, intent: Intent, documents: DecreeDocuments) -> Certificate:
+    """Verify a Recovery into another group, and return its final certificate.
+
+    The certificate proves that all participants took part, so no approvals are needed.
+    """
+    certificate = Certificate.parse(documents.certificate)
+    manifest = peers.manifest(documents.manifest, intent, intent.target)
     context = certificate.statement.context
     if (context.digest, context.manifest_hash) != (intent.digest(), manifest.hash()):
         raise Refusal("foreign_certificate", "the certificate is not of this Recovery")

@@ -1,11 +1,11 @@
-"""Counts policy statements: can any signing quorum still avoid the policy that this node enforces? (R12)
+"""The test of whether a vault policy is in force, so that no signing quorum can avoid it (R12).
 
-Any t of the n holders of a share set can sign, so n - t + 1 of them must enforce the policy. That also holds
-for the former holders of a group, until they know that their set was replaced. Statements of service signers
-do not count, because the coordinator controls these nodes (R1).
+Any t of the n holders of a share set can sign, so n - t + 1 of them must state that they enforce the policy.
+The same holds for the former holders of a group, until they know that their set was replaced. Statements of
+service signers do not count, because the coordinator controls these nodes (R1).
 
-A new share set is dealt by t holders of an earlier one, so one of those n - t + 1 took part. Its statement
-either lists the new set, or says that a ceremony is still open and then does not count.
+A new share set is dealt by t holders of an earlier set, so one of those n - t + 1 nodes took part. Its
+statement either lists the new set, or says that a ceremony is still open and then does not count.
 """
 
 from collections.abc import Iterable, Sequence
@@ -17,7 +17,7 @@ from wire.summaries.documents import short
 
 
 class KnownSet(NamedTuple):
-    """A certified share set that can sign. group_id: "" if this node has never seen the set's roster."""
+    """A certified share set that can sign. `group_id` is "" if this node has never seen the set's roster."""
 
     group_id: str
     epoch: int
@@ -31,10 +31,12 @@ def gaps(
     rosters: Sequence[Manifest],
     offered: Iterable[PolicyStatement],
 ) -> list[str]:
-    """Return why the policy is not in force yet, in words; nothing if it is.
+    """Return the reasons why the policy in the statement `own` is not in force yet. The list is empty if it
+    is.
 
-    known: every set that this node has a certificate of; rosters: the certified ones that the coordinator
-    shows, one for each run of epochs with the same holders; offered: statements that are not verified yet.
+    `known` holds every share set for which this node has a certificate. `rosters` holds the certified rosters
+    that the coordinator shows, one for each run of epochs with the same holders. `offered` holds the other
+    nodes' statements, which are verified here.
     """
     cards = {card.node_id: card for each in rosters for card in each.holders if card.kind != "service"}
     statements = {
@@ -53,15 +55,15 @@ def gaps(
         if group.epoch > newest.get(group.group_id, 0)
     }
     names = (f"group {short(each)}" if each else "an earlier group" for each in sorted(hidden))
-    found = [f"the coordinator has not shown all holders of {name}" for name in names]
+    reasons = [f"the coordinator has not shown all holders of {name}" for name in names]
     for roster in rosters:
         needed = roster.participants - roster.threshold + 1
         count = sum(_binds(statements.get(node_id), own, roster) for node_id in roster.node_ids)
         if count < needed:
             former = f" in its former epoch {roster.epoch}" * (roster.epoch < newest.get(roster.group_id, 0))
             group = f"group {short(roster.group_id)}{former}"
-            found.append(f"{count} of the {needed} required nodes of {group} have confirmed it")
-    return found
+            reasons.append(f"{count} of the {needed} required nodes of {group} have confirmed it")
+    return reasons
 
 
 def _covers(roster: Manifest, known: KnownSet) -> bool:

@@ -63,7 +63,10 @@ def check_kept(
 
 
 def _outcomes(anchor: Anchor, changes: Iterable[Intent], first: str) -> dict[str, str]:
-    """Return RETIRED or CONVERTED by group id. `first` is the first Main group, or "" if it is unknown."""
+    """Replay the changes of the Main group, and return RETIRED or CONVERTED for each former Main group's id.
+
+    `first` is the id of the vault's first Main group, or "" if it is unknown.
+    """
     main, outcomes = first, {}
     for intent in sorted(changes, key=lambda each: each.not_before):
         if intent.not_before > anchor.main_since or intent.source is None:

@@ -1,4 +1,4 @@
-"""Words of holders that stop a vault (wire.freeze): whose count, and what they stop."""
+"""Checks for vault freezes (`wire/freeze.py`): whose freeze is accepted, and which requests it stops."""
 
 from collections.abc import Iterable
 
@@ -14,17 +14,19 @@ from wire.intent import Intent
 
 
 def hear(store: Store, data_key: DataKey, freeze: Freeze, offered: Iterable[Certificate] = ()) -> bool:
-    """Keep a holder's word; True when it stops a vault that went on.
+    """Verify a holder's signed freeze and store it. Return whether it is newer than this holder's last
+    freeze.
 
-    offered: certificates that lead to the set that the holder has a share of, the last one's; for who is none
-    that this node knows. Raises Refusal: bad_freeze, not_a_holder, and those of Proofs.
+    `offered` is needed if this node does not know the signer as a holder. It is a certificate chain whose
+    last certificate describes a share set of that holder. Raises Refusal: bad_freeze, no_anchor,
+    not_a_holder, revoked_node.
     """
     try:
         freeze.verify()
     except WireError as error:
         raise Refusal("bad_freeze", str(error)) from None
     if freeze.time > store.now() + MAX_AHEAD_MS:
-        # No vote could lift it until then.
+        # No vote could lift a freeze before its own time.
         raise Refusal("bad_freeze", f"it is of {utc(freeze.time)}, which is still to come")
     record = store.anchors.get(freeze.vault_id, data_key)
     if record is None:
@@ -46,12 +48,14 @@ def hear(store: Store, data_key: DataKey, freeze: Freeze, offered: Iterable[Cert
 
 
 def check_not_frozen(store: Store, intent: Intent) -> None:
-    """Raises Refusal frozen."""
-    if intent.type in STOPPED and (standing := store.freezes.standing(intent.vault_id)):
-        raise Refusal("frozen", f"{in_words(standing[0])} It takes a vote of the Main group to lift that.")
+    """Refuse a request of a type that a freeze stops, if the vault is frozen. Raises Refusal frozen."""
+    if intent.type in STOPPED and (active_freezes := store.freezes.standing(intent.vault_id)):
+        raise Refusal(
+            "frozen", f"{in_words(active_freezes[0])} It takes a vote of the Main group to lift that."
+        )
 
 
 def in_words(freeze: Freeze) -> str:
-    """Who stopped which vault, and why."""
+    """Return a sentence that says who froze which vault, when and why."""
     reason = f": {plain(freeze.reason)}" if freeze.reason else ""
     return f"{freeze.card.node_id} has frozen vault {freeze.vault_id} at {utc(freeze.time)}{reason}."

@@ -1,4 +1,4 @@
-"""What the intent and the vault's policy must say, whatever the type of the request."""
+"""Checks of the intent and of the vault policy that apply to every type of request."""
 
 from collections.abc import Collection
 
@@ -13,7 +13,8 @@ from wire.policy import VaultPolicy
 from wire.session import protocols_of
 from wire.software import version_of
 
-# How far in the future not-before may lie for a node whose clock is a little slow. Expiry has no tolerance.
+# A request's not-before time may be this far in the future, in case the node's clock is slow. Expiry has no
+# tolerance.
 CLOCK_SKEW_MS = 60_000
 # Every node of this version or later runs SIGN_ECDSA.
 _ECDSA_2_SINCE = "0.2.0"
@@ -21,7 +22,9 @@ _MEMBERS = {"admin", "operator", "approver"}
 
 
 def parse_intent(text: str) -> Intent:
-    """R8. Raises Refusal: bad_intent, unknown_field, unknown_version, unknown_type."""
+    """Parse an intent strictly (R8). Raises Refusal: bad_intent, unknown_field, unknown_version,
+    unknown_type.
+    """
     try:
         return Intent.parse(text.encode())
     except CanonicalError as error:
@@ -38,6 +41,7 @@ def parse_intent(text: str) -> Intent:
 
 
 def check_software(intent: Intent) -> None:
+    """Refuse a request that needs a newer version of the node software."""
     needed = version_of(intent.min_software)
     if not needed:
         raise Refusal("bad_intent", "intent.min_software: is not a version like 1.2.3")
@@ -48,6 +52,9 @@ def check_software(intent: Intent) -> None:
 
 
 def check_protocol(intent: Intent) -> None:
+    """Refuse a request whose protocol this node does not run for its type, or whose list of curves is
+    invalid.
+    """
     if intent.protocol not in protocols_of(intent.type, intent.sign):
         raise Refusal("unknown_protocol", f"this node does not run {intent.protocol} for a {intent.type}")
     if not intent.curves or intent.curves != tuple(curve for curve in CURVES if curve in intent.curves):
@@ -74,7 +81,10 @@ def check_no_downgrade(intent: Intent, have_run_version_2: Collection[str]) -> N
 
 
 def check_time(intent: Intent, now: int) -> None:
-    """R15; now: the node's own clock, Unix milliseconds."""
+    """Refuse a request that has expired, is not valid yet, or lives longer than seven days (R15).
+
+    `now` is the node's own clock in Unix milliseconds.
+    """
     if not 0 < intent.expires - intent.not_before <= MAX_LIFETIME_MS:
         raise Refusal("lifetime_too_long", "expiry is not within 7 days after not-before")
     if now >= intent.expires:
@@ -84,7 +94,10 @@ def check_time(intent: Intent, now: int) -> None:
 
 
 def check_policy(text: str, intent: Intent) -> VaultPolicy:
-    """The policy that governs the request (R12); whether it is the current one, the anchor tells."""
+    """Parse the vault policy, check that the intent names it and obeys it, and return it (R12).
+
+    The caller must also check against the trust anchor that this is the current policy.
+    """
     policy = _parse_policy(text, intent)
     if policy.hash() != intent.policy_hash:
         raise Refusal("policy_hash_mismatch", "the vault policy is not the one that the intent names")
@@ -95,18 +108,23 @@ def check_policy(text: str, intent: Intent) -> VaultPolicy:
 
 
 def check_allowed(policy: VaultPolicy, intent: Intent) -> None:
-    """Check that the policy lets this kind of requester ask for this type of request."""
+    """Check that the vault policy lets this kind of requester create this type of request."""
     if intent.type not in policy.request_types:
         raise Refusal("type_not_in_policy", f"the vault policy does not allow {intent.type}")
-    robot = intent.requester.kind == "robot"
-    # A member's role is the coordinator's knowledge; that some role may ask, or no robot, is the policy's.
-    if not ({"robot"} if robot else _MEMBERS) & set(policy.creators[intent.type]):
-        who = intent.requester.kind
-        raise Refusal("requester_not_in_policy", f"the vault policy lets no {who} ask for {intent.type}")
+    is_service_account = intent.requester.kind == "robot"
+    # Only the coordinator knows a member's role. The node can check only that the policy admits some member
+    # role, or service accounts (`robot`).
+    if not ({"robot"} if is_service_account else _MEMBERS) & set(policy.creators[intent.type]):
+        requester_kind = intent.requester.kind
+        raise Refusal(
+            "requester_not_in_policy", f"the vault policy lets no {requester_kind} ask for {intent.type}"
+        )
 
 
 def check_new_policy(text: str, intent: Intent) -> None:
-    """What a PolicyChange would put in place; other types put nothing (R12)."""
+    """Check that a PolicyChange carries the new policy that its intent names, and other types carry none
+    (R12).
+    """
     if intent.type != POLICY_CHANGE:
         if text:
             raise Refusal("unexpected_document", f"a {intent.type} changes no policy")

@@ -1,8 +1,8 @@
-"""Nodes that this node's operator has not compared, and others have (R5).
+"""Checks of introductions: nodes that this node's operator has not pinned, but that other holders have (R5).
 
-Where a local rule allows it, t holders of the set that deals introduce who gets a share. They could give the
-key away together in any case. What they say is signed for one request (wire.introduction), so that nothing
-said before brings back a node that was replaced since.
+If policy.toml allows it, t holders of the source share set can introduce a node that will receive a share.
+Together they could give the key away in any case. An introduction is signed for one request
+(`wire/introduction.py`), so an old introduction cannot bring back a node that has been replaced since.
 """
 
 from collections.abc import Collection, Iterable
@@ -16,40 +16,43 @@ def need_no_pin(
     manifest: Manifest,
     source: Manifest,
     digest: bytes,
-    said: Iterable[Introduction],
+    introductions: Iterable[Introduction],
     revoked: Collection[str],
 ) -> set[str]:
-    """Members of a roster whom others answer for: holders of the source set, and whom t of them introduce.
+    """Return the ids of the nodes in `manifest` that need no pin: source holders, and nodes that t of them
+    introduce.
 
-    source: proved back to the anchor; its holders were compared by each other, and the anchor by this node's
-    operator (R6). revoked: who was replaced in the vault.
+    `source` must have been verified back to the trust anchor. Its holders have compared each other's
+    fingerprints, and this node's operator has compared the anchor (R6). `revoked` holds the ids of the nodes
+    that were replaced in the vault.
     """
-    words = [each for each in said if counts(each, digest, source, revoked)]
+    valid = [introduction for introduction in introductions if counts(introduction, digest, source, revoked)]
     return {
         card.node_id
         for card in manifest.holders
-        if _is_holder(card, source) or len(introducers(card, words)) >= source.threshold
+        if _is_holder(card, source) or len(introducers(card, valid)) >= source.threshold
     }
 
 
-def counts(word: Introduction, digest: bytes, source: Manifest, revoked: Collection[str]) -> bool:
-    """Whether it was said for this request, by a person who holds a share of the source set.
+def counts(introduction: Introduction, digest: bytes, source: Manifest, revoked: Collection[str]) -> bool:
+    """Return whether the introduction was signed for this request by a holder of the source share set.
 
-    Nobody compares words at the service's own nodes, which the coordinator could have sign anything (R1).
+    Revoked nodes do not count. Neither do service signers: no person compares fingerprints there, and the
+    coordinator could make them sign anything (R1).
     """
-    by = next((card for card in source.holders if card.node_id == word.introducer), None)
+    introducer = next((card for card in source.holders if card.node_id == introduction.introducer), None)
     return (
-        by is not None
-        and by.kind != "service"
-        and by.node_id not in revoked
-        and word.digest == digest
-        and word.verify(by.signing_key)
+        introducer is not None
+        and introducer.kind != "service"
+        and introducer.node_id not in revoked
+        and introduction.digest == digest
+        and introduction.verify(introducer.signing_key)
     )
 
 
-def introducers(card: HolderCard, words: Iterable[Introduction]) -> set[str]:
-    """Who has pinned exactly this node; each counts once."""
-    return {each.introducer for each in words if each.names(card)}
+def introducers(card: HolderCard, introductions: Iterable[Introduction]) -> set[str]:
+    """Return the ids of the distinct holders whose introductions name exactly the node of `card`."""
+    return {introduction.introducer for introduction in introductions if introduction.names(card)}
 
 
 def _is_holder(card: HolderCard, source: Manifest) -> bool:

@@ -1,7 +1,7 @@
-"""What a rule lets a signature pay: to whom, how much, and when (R34, R35).
+"""The spending limits of a local rule: allowed recipients, amounts, fees, hours and requesters (R34, R35).
 
-A rule with limits fits payments alone, of money that the vault's book names. What nobody can read, allowances
-and texts are another rule's.
+A rule with limits on payments matches only requests that consist of payments, in assets that the vault's
+address book names. Blind signing, token allowances and text messages need another rule.
 """
 
 import re
@@ -28,7 +28,7 @@ from wire.slots import slots_of
 from wire.spending import amounts, total
 
 ANYBODY = "*"
-# The code of a refusal that ends by itself.
+# The code of a temporary refusal: the rule will allow the request later.
 NOT_NOW = "not_now"
 _MAX_NAMED = 3
 _HOUR_MS, _MINUTE_MS = 3600 * 1000, 60 * 1000
@@ -38,20 +38,23 @@ _HOURS = re.compile(rf"{_TIME}-(?:{_TIME}|24:00)")
 
 @dataclass(frozen=True)
 class Hours:
-    """Of each day, in milliseconds from midnight UTC; over midnight where `end` is the smaller one."""
+    """A daily time window, in milliseconds from midnight UTC. It spans midnight if `end` is not after
+    `start`.
+    """
 
     start: int
     end: int
 
     def opens_at(self, now: int) -> int:
-        """`now` if that is within them, else when they begin again."""
+        """Return `now` if it is inside the window, or else the time at which the window next opens."""
         of_day = now % DAY_MS
-        within_them = self.start <= of_day < self.end
+        is_inside = self.start <= of_day < self.end
         if self.end <= self.start:
-            within_them = of_day >= self.start or of_day < self.end
-        return now if within_them else now + (self.start - of_day) % DAY_MS
+            is_inside = of_day >= self.start or of_day < self.end
+        return now if is_inside else now + (self.start - of_day) % DAY_MS
 
     def contains(self, other: "Hours") -> bool:
+        """Return whether the window `other` lies completely inside this window."""
         length, inner = (
             (self.end - self.start) % DAY_MS or DAY_MS,
             (other.end - other.start) % DAY_MS or DAY_MS,
@@ -76,11 +79,12 @@ def _hours(fields: Fields, name: str) -> Hours:
 
 @dataclass(frozen=True)
 class Wanted:
-    """What a request would have this node sign.
+    """The facts about a request that the local rules are matched against.
 
-    book: of its vault; now: Unix milliseconds; decided: when this node approved it, 0 while it has not; day:
-    gives what this node signed of the vault in the 24 hours before, but for this request; requester: gives
-    the API client whose signature this node has verified.
+    `book` is the vault's address book, and `now` is in Unix milliseconds. `decided` is the time at which this
+    node approved the request, or 0 if it has not. `day` is a function that returns the payments that this
+    node signed for the vault in the last 24 hours, except those of this request. `requester` is a function
+    that returns the API client whose signature this node has verified.
     """
 
     intent: Intent
@@ -92,22 +96,31 @@ class Wanted:
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
+        """Return the decoded effects of all payloads in the request."""
         return tuple(effect for each in self.intent.readings for effect in each.effects)
 
     @property
     def is_read(self) -> bool:
+        """Return whether every effect was decoded completely, so that nothing would be signed blindly."""
         return all(map(is_clear, self.effects))
 
     @cached_property
     def paid(self) -> Amounts | None:
-        """None for what is not payments alone, of money that the book names."""
+        """Return the total paid in each asset, including fees.
+
+        Return None if the request does anything other than pay assets that the address book names.
+        """
         return total(self.effects, self.book) if all(isinstance(each, Pay) for each in self.effects) else None
 
     @cached_property
     def payees(self) -> Mapping[tuple[str, str, str], Payee | None]:
-        """By chain, address and token: whose an address is on one chain it need not be on another."""
-        found = (each for each in self.effects if isinstance(each, Pay) and each.to != NETWORK)
-        places = ((each.asset.chain, each.to, each.asset.contract) for each in found)
+        """Return the address book entry of each recipient, or None for an unlisted one, by chain, address and
+        token.
+
+        The chain is part of the key because the same address can have different owners on different chains.
+        """
+        payments = (each for each in self.effects if isinstance(each, Pay) and each.to != NETWORK)
+        places = ((each.asset.chain, each.to, each.asset.contract) for each in payments)
         return {place: self.book.payee(*place) for place in places}
 
     @cached_property
@@ -147,10 +160,14 @@ class Wanted:
 
 @dataclass(frozen=True, kw_only=True)
 class Limits(Table):
-    """to: names of payees in the vault's book; most: of one request; per_day: of all that this node signs of
-    a vault in 24 hours. What an amount does not name may not be paid. fee: the maximum fee of one
-    transaction, for the coins in which it differs from DEFAULT_FEES. requesters: API public keys (R35).
-    texts_only: nothing but plain texts. None: no such limit."""
+    """The spending limits of one rule. A limit that is None does not apply.
+
+    `to` lists names of recipients in the vault's address book. `most` is the maximum of one request, and
+    `per_day` is the maximum of everything that this node signs for a vault in 24 hours; an asset that such a
+    limit does not name may not be paid. `fee` is the maximum fee of one transaction, for the coins in which
+    it differs from `DEFAULT_FEES`. `requesters` lists API public keys (R35). `texts_only` allows only plain
+    text messages.
+    """
 
     to: Annotated[tuple[str, ...] | None, texts()] = None
     most: Annotated[Amounts | None, amounts(one_form=False)] = None
@@ -162,19 +179,21 @@ class Limits(Table):
 
     @property
     def limits(self) -> tuple[str, ...]:
-        """The names of those that it has."""
+        """Return the names of the limits that this rule sets."""
         return tuple(each.name for each in members(Limits) if getattr(self, each.name) != each.default)
 
     @property
     def for_payments(self) -> bool:
+        """Return whether the rule limits recipients or amounts, and so matches only payments."""
         return (self.to, self.most, self.per_day) != (None,) * 3
 
     @property
     def for_any_requester(self) -> bool:
         return self.requesters is None or ANYBODY in self.requesters
 
-    def accepts_requester(self, wanted: Wanted) -> bool:
-        return self.for_any_requester or wanted.requester().api_key in (self.requesters or ())
+    def accepts_requester(self, request: Wanted) -> bool:
+        """Return whether the rule accepts the API client that is verified to have signed the request."""
+        return self.for_any_requester or request.requester().api_key in (self.requesters or ())
 
     @property
     def fee_limit(self) -> Amounts | None:
@@ -182,7 +201,9 @@ class Limits(Table):
         return None if self.fee is None else {**DEFAULT_FEES, **self.fee}
 
     def allows_fee(self, fee: Amounts | None) -> bool:
-        """Return whether one transaction may have this maximum fee; None stands for an unnamed coin."""
+        """Return whether one transaction may have this maximum fee. None means a coin that the address book
+        lacks.
+        """
         limit = self.fee_limit
         if limit is None:
             return True
@@ -194,26 +215,27 @@ class Limits(Table):
 
     @property
     def in_words(self) -> str:
-        said = ["only plain texts"] if self.texts_only else []
+        """Return a description of the limits for the holder."""
+        parts = ["only plain texts"] if self.texts_only else []
         if self.requesters is not None:
             named = "any requester" if self.for_any_requester else f"API key {' or '.join(self.requesters)}"
-            said.append(f"requested by {named}")
+            parts.append(f"requested by {named}")
         if self.to is not None:
-            said.append(f"to {', '.join(self.to).replace(ANYBODY, 'anybody')}")
+            parts.append(f"to {', '.join(self.to).replace(ANYBODY, 'anybody')}")
         if self.most is not None:
-            said.append(f"at most {spoken(self.most)} in a request")
+            parts.append(f"at most {spoken(self.most)} in a request")
         if self.per_day is not None:
-            said.append(f"{spoken(self.per_day)} in 24 hours")
+            parts.append(f"{spoken(self.per_day)} in 24 hours")
         if (fees := self.fee_limit) is not None:
             coins = {*(self.most or ()), *(self.per_day or ()), *(self.fee or ())}
             shown = {symbol: fees[symbol] for symbol in fees if symbol in coins} or fees
-            said.append(f"a fee of at most {spoken(shown, 'or')} in a transaction")
+            parts.append(f"a fee of at most {spoken(shown, 'or')} in a transaction")
         if self.hours is not None:
-            said.append(f"{self.hours} UTC")
-        return "; ".join(said)
+            parts.append(f"{self.hours} UTC")
+        return "; ".join(parts)
 
     def unknown_in(self, books: Collection[Book]) -> str:
-        """Why no payment of vaults with these books is within the limits, "" where one may be."""
+        """Return why no payment can meet these limits with these address books, or "" if one can."""
         names = {ANYBODY, *(each.name for book in books for each in book.payees)}
         if self.to is not None and not names & {*self.to}:
             return f"the vault's book has no payee called {' or '.join(self.to)}"
@@ -223,46 +245,51 @@ class Limits(Table):
                 return f"`{name}` names no coin in which fees are paid, as ETH"
         return ""
 
-    def pays(self, wanted: Wanted) -> bool:
-        """Whether it is nothing but payments, to these payees."""
+    def pays(self, request: Wanted) -> bool:
+        """Return whether the rule allows the request's kinds of effect and its recipients, regardless of
+        amounts.
+        """
         if self.texts_only:
-            return all(isinstance(each, Text) for each in wanted.effects)
+            return all(isinstance(each, Text) for each in request.effects)
         if not self.for_payments:
             return True
         names = self.to if self.to is not None else (ANYBODY,)
-        return wanted.paid is not None and (
+        return request.paid is not None and (
             ANYBODY in names
             or (
-                not wanted.unknown_safes
-                and all(each is not None and each.name in names for each in wanted.payees.values())
+                not request.unknown_safes
+                and all(each is not None and each.name in names for each in request.payees.values())
             )
         )
 
-    def affords(self, wanted: Wanted) -> bool:
-        """Whether it would ever be little enough."""
-        return all(most is None or within(wanted.paid or {}, most) for most in (self.most, self.per_day))
+    def affords(self, request: Wanted) -> bool:
+        """Return whether the request's amounts are within `most` and `per_day`, ignoring earlier payments."""
+        return all(most is None or within(request.paid or {}, most) for most in (self.most, self.per_day))
 
-    def affords_fees(self, wanted: Wanted) -> bool:
+    def affords_fees(self, request: Wanted) -> bool:
         """Return whether every transaction of the request is within the fee limit."""
-        return all(map(self.allows_fee, wanted.fees))
+        return all(map(self.allows_fee, request.fees))
 
     def most_of(self, symbol: str) -> int:
-        """For a rule that does not afford everything."""
+        """Return the largest amount of an asset that one request may pay. `most` or `per_day` must be set."""
         return min(most.get(symbol, 0) for most in (self.most, self.per_day) if most is not None)
 
-    def opens_at(self, wanted: Wanted) -> int:
-        """From when on, in Unix milliseconds; not after `now` if that is at once."""
-        due = wanted.now if self.per_day is None else _has_room_at(self.per_day, wanted)
+    def opens_at(self, request: Wanted) -> int:
+        """Return the earliest time, in Unix milliseconds, at which `per_day` and `hours` allow the request.
+
+        The result is not after the current time if they allow it now.
+        """
+        due = request.now if self.per_day is None else _has_room_at(self.per_day, request)
         if self.hours is None:
             return due
-        # What was approved within them is signed whenever the others have approved it, too.
-        in_time = wanted.decided and self.hours.opens_at(wanted.decided) == wanted.decided
+        # A request that this node approved within the hours is signed whenever the other holders approve it.
+        in_time = request.decided and self.hours.opens_at(request.decided) == request.decided
         return due if in_time else self.hours.opens_at(due)
 
     def leaves_nothing_of(self, other: "Limits") -> bool:
-        """Whether all that the other fits is within these limits, at any time."""
+        """Return whether these limits allow, at any time, every request that `other` allows."""
         if self.per_day is not None:
-            return False  # it may be used up
+            return False  # A daily limit may be used up.
         if self.for_payments and not other.for_payments:
             return False
         if self.texts_only and not other.texts_only:
@@ -280,6 +307,7 @@ class Limits(Table):
         )
 
     def _allows_fees_of(self, other: "Limits") -> bool:
+        """Return whether this rule's fee limit allows the highest fee that `other` allows in each coin."""
         limits = [each for each in (other.most, other.per_day, other.fee_limit) if each is not None]
         if not limits:
             return False
@@ -288,35 +316,43 @@ class Limits(Table):
         return self.allows_fee({coin: min(each.get(coin, 0) for each in limits) for coin in coins})
 
 
-def _has_room_at(per_day: Amounts, wanted: Wanted) -> int:
-    """When enough of what was signed is older than 24 hours."""
-    signed = wanted.day()
+def _has_room_at(per_day: Amounts, request: Wanted) -> int:
+    """Return the time at which enough earlier payments are 24 hours old for the request to fit into
+    `per_day`.
+    """
+    signed = request.day()
 
-    def has_room(forgotten: int) -> bool:
-        sums = _sum((*signed[forgotten:], *wanted.payments), wanted.book)
+    def has_room(expired_count: int) -> bool:
+        sums = _sum((*signed[expired_count:], *request.payments), request.book)
         # An asset whose limit is used up, for example by an unlimited allowance, does not block the others.
-        return within({symbol: sums.get(symbol, 0) for symbol in wanted.paid or ()}, per_day)
+        return within({symbol: sums.get(symbol, 0) for symbol in request.paid or ()}, per_day)
 
-    forgotten = bisect_left(range(len(signed)), True, key=has_room)
-    return signed[forgotten - 1].time + DAY_MS if forgotten else wanted.now
+    expired_count = bisect_left(range(len(signed)), True, key=has_room)
+    return signed[expired_count - 1].time + DAY_MS if expired_count else request.now
 
 
 def _sum(payments: Iterable[Payment], book: Book) -> Amounts:
-    """Of those that replace each other only the largest can happen."""
+    """Return the total of the payments in each asset.
+
+    Of transactions that share a conflict key, such as a nonce, only one can be executed, so only the largest
+    amount counts.
+    """
     groups: list[tuple[frozenset[str], Amounts]] = []
-    by_slot: dict[str, int] = {}
-    for each in payments:
-        paid = total((Pay(asset, amount, "") for asset, amount in each.paid if book.money(asset)), book) or {}
-        common = each.slots
-        known = {by_slot[name] for name in each.slots if name in by_slot}
-        position = next((at for at in sorted(known) if groups[at][0] & common), len(groups))
+    by_conflict_key: dict[str, int] = {}
+    for payment in payments:
+        paid = (
+            total((Pay(asset, amount, "") for asset, amount in payment.paid if book.money(asset)), book) or {}
+        )
+        common = payment.slots
+        candidates = {by_conflict_key[name] for name in payment.slots if name in by_conflict_key}
+        position = next((index for index in sorted(candidates) if groups[index][0] & common), len(groups))
         if position == len(groups):
             groups.append((common, paid))
         else:
             common, other = groups[position][0] & common, groups[position][1]
             paid = {name: max(paid.get(name, 0), other.get(name, 0)) for name in {*paid, *other}}
             groups[position] = common, paid
-        by_slot |= dict.fromkeys(common, position)
+        by_conflict_key |= dict.fromkeys(common, position)
     sums: dict[str, int] = {}
     for _, paid in groups:
         for symbol, amount in paid.items():
@@ -324,43 +360,54 @@ def _sum(payments: Iterable[Payment], book: Book) -> Amounts:
     return sums
 
 
-def refusal(rules: Sequence[Limits], wanted: Wanted) -> Refusal:
-    """Why none of these rules allows it; of code NOT_NOW where one will."""
-    paid, for_texts = wanted.paid, all(each.texts_only for each in rules)
-    rules = [each for each in rules if each.pays(wanted)]
+def refusal(rules: Sequence[Limits], request: Wanted) -> Refusal:
+    """Return the Refusal that explains why none of `rules` allows the request.
+
+    Its code is `NOT_NOW` if one of the rules will allow the request later.
+    """
+    paid, for_texts = request.paid, all(each.texts_only for each in rules)
+    rules = [each for each in rules if each.pays(request)]
     if not rules and for_texts:
         return _no_rule("anything but plain texts")
-    if rules and not any(each.accepts_requester(wanted) for each in rules):
-        return _no_rule(f"this request from its requester; this node has verified {wanted.requester()}")
-    rules = [each for each in rules if each.accepts_requester(wanted)]
-    whom = _listed([f"{each.name} ({to})" if each else to for (_, to, _), each in wanted.payees.items()])
+    if rules and not any(each.accepts_requester(request) for each in rules):
+        return _no_rule(f"this request from its requester; this node has verified {request.requester()}")
+    rules = [each for each in rules if each.accepts_requester(request)]
+    recipients = _listed(
+        [f"{each.name} ({to})" if each else to for (_, to, _), each in request.payees.items()]
+    )
     if not rules and paid is None:
         return _no_rule("what is not only payments of money that the vault's book names")
-    if not rules and wanted.unknown_safes:
-        safes = _listed(wanted.unknown_safes)
-        return _no_rule(f"payments to {whom} through Safe {safes}, which is not in the vault's address book")
+    if not rules and request.unknown_safes:
+        safes = _listed(request.unknown_safes)
+        return _no_rule(
+            f"payments to {recipients} through Safe {safes}, which is not in the vault's address book"
+        )
     if not rules:
-        return _no_rule(f"payments to {whom}")
-    able = [each for each in rules if each.affords(wanted)]
-    if not able and paid is not None:
+        return _no_rule(f"payments to {recipients}")
+    within_amounts = [each for each in rules if each.affords(request)]
+    if not within_amounts and paid is not None:
         largest = {symbol: max(each.most_of(symbol) for each in rules) for symbol in paid}
-        # Where none is too much, one rule allows the one, and one the other.
+        # If no single amount is above its largest limit, then different rules allow different assets. All
+        # amounts are named.
         above = {symbol: amount for symbol, amount in paid.items() if amount > largest[symbol]} or paid
         most = spoken({symbol: largest[symbol] for symbol in above})
-        fees = ", with all fees" if wanted.book.coins(above) else ""
-        return _no_rule(f"{spoken(above)} to {whom}{fees}: the largest is {most}")
-    if not any(each.affords_fees(wanted) for each in able):
-        return _fee_refusal(able[0], wanted)
-    able = [each for each in able if each.affords_fees(wanted)]
-    rule = min(able, key=lambda each: each.opens_at(wanted))
-    why = f" between {rule.hours} UTC" if rule.hours else ""
-    why += f" up to {spoken(rule.per_day)} in 24 hours" if rule.per_day is not None else ""
-    until = utc(rule.opens_at(wanted))
-    return Refusal(NOT_NOW, f"the rule here allows this{why}: this node looks again at {until} by itself")
+        fees = ", with all fees" if request.book.coins(above) else ""
+        return _no_rule(f"{spoken(above)} to {recipients}{fees}: the largest is {most}")
+    if not any(each.affords_fees(request) for each in within_amounts):
+        return _fee_refusal(within_amounts[0], request)
+    within_amounts = [each for each in within_amounts if each.affords_fees(request)]
+    rule = min(within_amounts, key=lambda each: each.opens_at(request))
+    conditions = f" between {rule.hours} UTC" if rule.hours else ""
+    conditions += f" up to {spoken(rule.per_day)} in 24 hours" if rule.per_day is not None else ""
+    until = utc(rule.opens_at(request))
+    return Refusal(
+        NOT_NOW, f"the rule here allows this{conditions}: this node looks again at {until} by itself"
+    )
 
 
-def _fee_refusal(rule: Limits, wanted: Wanted) -> Refusal:
-    fee = next(each for each in wanted.fees if not rule.allows_fee(each))
+def _fee_refusal(rule: Limits, request: Wanted) -> Refusal:
+    """Return the Refusal for the first transaction whose fee is above the rule's limit."""
+    fee = next(each for each in request.fees if not rule.allows_fee(each))
     if fee is None:
         return _no_rule("a fee in a coin that the vault's address book does not name: add the coin to it")
     limit = {symbol: (rule.fee_limit or {}).get(symbol, 0) for symbol in fee}
@@ -375,5 +422,6 @@ def _no_rule(what: str) -> Refusal:
 
 
 def _listed(names: Sequence[str]) -> str:
+    """Join the first few names with commas, and say how many more there are."""
     more = f" and {len(names) - _MAX_NAMED} others" if len(names) > _MAX_NAMED else ""
     return ", ".join(names[:_MAX_NAMED]) + more

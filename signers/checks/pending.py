@@ -40,7 +40,7 @@ def _under(change: PendingChange) -> Iterator[None]:
         ) from None
 
 
-def rules_after(changes: Iterable[PendingChange], policy: Policy, wanted: Wanted) -> list[Rule]:
+def rules_after(changes: Iterable[PendingChange], policy: Policy, request: Wanted) -> list[Rule]:
     """Return the local rule that would decide the request under each pending vault policy.
 
     Raises Refusal pending_change if a change would forbid the request.
@@ -48,8 +48,8 @@ def rules_after(changes: Iterable[PendingChange], policy: Policy, wanted: Wanted
     rules = []
     for change in changes:
         with _under(change):
-            if new_policy := _check_change(change, wanted.intent, wanted.now):
-                rules.append(policy.rule_for(replace(wanted, book=new_policy.book)))
+            if new_policy := _check_change(change, request.intent, request.now):
+                rules.append(policy.rule_for(replace(request, book=new_policy.book)))
     return rules
 
 
@@ -66,7 +66,7 @@ def check_votes_after(
 def _check_change(change: PendingChange, intent: Intent, now: int) -> VaultPolicy | None:
     """Check that the request would be allowed after the change, and return the new policy, if there is one.
 
-    now: Unix milliseconds. Raises Refusal.
+    `now` is in Unix milliseconds. Raises Refusal.
     """
     if change.new_policy:
         policy = VaultPolicy.parse(change.new_policy.encode())

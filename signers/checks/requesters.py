@@ -1,7 +1,7 @@
-"""The requester of a signature, as far as this node can verify it (R35).
+"""Verification of the API client that requested a signature (R35).
 
-A request without a valid signed request is not refused for that, because the coordinator could as well have
-left the signed request out. It has no verified requester, and so fits only rules for any requester.
+A request is not refused for lacking a valid signed request, because the coordinator could just as well have
+left that out. It then has no verified requester, and matches only rules for any requester.
 """
 
 import re
@@ -23,7 +23,7 @@ _MAX_PROBLEM = 300
 
 @dataclass(frozen=True)
 class Requester:
-    """An API public key in hex with the request's external id, or else the reason why there is none."""
+    """The API public key (hex) and external id of a verified requester, or the reason why there is none."""
 
     api_key: str = ""
     external_id: str = ""
@@ -36,7 +36,7 @@ class Requester:
 
 
 def api_keys() -> Form:
-    """Return the form of a list of API public keys in any letter case; "*" stands for any requester."""
+    """Return the codec for a list of API public keys in any letter case. "*" means any requester."""
 
     def read(fields: Fields, name: str) -> tuple[str, ...]:
         keys = tuple(each.strip().lower().removeprefix("0x") for each in texts().read(fields, name))
@@ -53,12 +53,15 @@ def api_keys() -> Form:
 
 
 def check_signed_request(store: Store, intent: Intent, text: str) -> None:
-    """Verify the signed request that came with an intent, and store the result. The first valid one stays."""
+    """Verify the API client's signed request that came with an intent, and store the result.
+
+    An invalid signed request raises nothing. The first valid result for an intent is never replaced.
+    """
     if not text:
         return
     digest, now = intent.digest().hex(), store.now()
-    known = store.signed_requests.get(digest)
-    if known is not None and not known.problem:
+    stored = store.signed_requests.get(digest)
+    if stored is not None and not stored.problem:
         return
     try:
         verified = verify(text, intent)
@@ -80,7 +83,7 @@ def check_signed_request(store: Store, intent: Intent, text: str) -> None:
             return
         # Otherwise the coordinator could undo a rejection or a cancellation with a copy of the intent.
         problem = "the signed request was already used for another intent"
-    if known is None or known.problem != problem:
+    if stored is None or stored.problem != problem:
         store.signed_requests.add(SignedRequestRecord(digest, digest, now + MAX_LIFETIME_MS, problem), now)
 
 
@@ -109,6 +112,7 @@ def requester_of(store: Store, digest: str) -> Requester:
 
 
 def _is_vetoed(store: Store, digest: str) -> bool:
+    """Return whether this node has stored a holder's rejection or withdrawal of the request."""
     by_node = any(each.decision != APPROVE for each in store.requests.decisions(digest))
     return by_node or any(each.decision != APPROVE for each in store.passkeys.good(digest))
 

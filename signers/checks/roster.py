@@ -1,4 +1,4 @@
-"""Who would hold shares: pinned, distinct, not revoked, and never the service alone (R1, R5, R6, R7, R29)."""
+"""Checks of a roster: pins, cards, revoked nodes and the service's share (R1, R5, R6, R7, R29)."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -21,7 +21,9 @@ UNPINNED = "unpinned_node"
 
 @dataclass(frozen=True)
 class Peers:
-    """The node's own card and its operator's pins: the only keys that it believes."""
+    """The keys that a node trusts directly, which are its own card and its operator's pins, and the checks
+    against them.
+    """
 
     own: HolderCard
     pins: Pins
@@ -29,15 +31,16 @@ class Peers:
     data_key: DataKey
 
     def manifest(self, text: str, intent: Intent, reference: GroupReference) -> Manifest:
-        """Parse a roster and compare it with what the intent says of it.
+        """Parse a roster, check it against the intent's `reference` and this node's pins, and return it.
 
-        Raises Refusal: pin_mismatch, bad_manifest, manifest_hash_mismatch, NAME_mismatch.
+        Raises Refusal: pin_mismatch, own_card_mismatch, bad_manifest, manifest_hash_mismatch, NAME_mismatch.
         """
         data = text.encode()
         try:
             manifest = Manifest.parse(data)
         except (CanonicalError, WireError) as error:
-            # The parser only sees a bad card: these may be keys that were swapped under a pinned id (N01).
+            # The parser reports only an invalid card. The cause may be keys that were swapped under a pinned
+            # node id (N01), which deserves its own refusal.
             if isinstance(error, WireError):
                 self._check_swapped_keys(parse_canonical(data))
             raise Refusal("bad_manifest", str(error)) from None
@@ -48,40 +51,41 @@ class Peers:
         return manifest
 
     def check_all_pinned(self, manifest: Manifest, introduced: Collection[str]) -> None:
-        """R5: a manifest that names an unpinned node is refused; the refusal prints what to compare.
+        """Refuse a roster that contains an unpinned node, and show the fingerprints to compare (R5).
 
-        introduced: node ids of whom others answer for, which counts unless the operator has unpinned them.
+        The nodes in `introduced` need no pin, because other holders vouch for them, unless the operator has
+        unpinned them.
         """
-        answered = {*introduced} - self.pins.removed()
+        vouched_for = {*introduced} - self.pins.removed()
         unpinned = [
             card
             for card in manifest.holders
-            if self._known(card.node_id) is None and card.node_id not in answered
+            if self._known(card.node_id) is None and card.node_id not in vouched_for
         ]
         if unpinned:
             raise Refusal(UNPINNED, "not pinned on this node: " + "; ".join(map(_fingerprint, unpinned)))
 
     def check_recipient(self, recipient: Recipient, vault_id: str) -> None:
-        """N20: an Export goes to a node that the operator has checked, and to a key that this node made.
+        """Check that an Export goes to a pinned node, and to a key that the recipient has signed (N20).
 
-        Raises Refusal unpinned_node, service_has_key, forged_recipient.
+        Raises Refusal: unpinned_node, service_has_key, forged_recipient.
         """
-        known = self._known(recipient.node_id)
-        if known is None:
+        trusted = self._known(recipient.node_id)
+        if trusted is None:
             fingerprint = Fingerprint.of(recipient.signing_key, recipient.encryption_key)
             raise Refusal(
                 UNPINNED,
                 f"the private keys would go to a node that is not pinned on this node: {_words(fingerprint)}",
             )
-        if known.kind == "service":
+        if trusted.kind == "service":
             raise Refusal("service_has_key", "the private keys would go to a node of the service itself (R1)")
         if not recipient.verify(vault_id):
             raise Refusal("forged_recipient", "the recipient has not made the key that would open it")
 
     def check_current(self, manifest: Manifest) -> None:
-        """R7: who gets a share is listed with the newest card that this node knows of it.
+        """Check that the roster has no older card of a holder than the newest one that this node knows (R7).
 
-        Raises Refusal own_card_mismatch, card_rolled_back, card_conflict.
+        Raises Refusal: own_card_mismatch, card_rolled_back, card_conflict.
         """
         for card in manifest.holders:
             if card.node_id != self.own.node_id:
@@ -94,15 +98,17 @@ class Peers:
                 )
 
     def keep_cards(self, manifest: Manifest) -> None:
-        """Remember the cards of a roster whose members are all pinned."""
+        """Store the other holders' cards from a roster that has passed the pin checks."""
         for card in manifest.holders:
             if card.node_id != self.own.node_id:
                 self.cards.saw(card)
 
     def _known(self, node_id: str) -> HolderCard | Pin | None:
+        """Return this node's own card or the authenticated pin for a node id, or None if it is not pinned."""
         return self.own if node_id == self.own.node_id else self.pins.get(node_id, self.data_key)
 
     def _check_swapped_keys(self, manifest: Json) -> None:
+        """Raise Refusal pin_mismatch if the JSON of an invalid roster has other keys for a pinned node."""
         holders = manifest.get("holders", []) if isinstance(manifest, dict) else []
         for holder in holders if isinstance(holders, list) else []:
             card = holder.get("card") if isinstance(holder, dict) else None
@@ -127,6 +133,9 @@ class Peers:
                 )
 
     def _check_pinned_ones(self, manifest: Manifest) -> None:
+        """Check that the cards of this node and of pinned nodes match what this node knows. Others are
+        skipped.
+        """
         for card in manifest.holders:
             pinned = self._known(card.node_id)
             if isinstance(pinned, HolderCard) and not _is_version_of(card, pinned):
@@ -142,16 +151,19 @@ class Peers:
 
 
 def _is_version_of(card: HolderCard, own: HolderCard) -> bool:
-    """A set that was made before lists the card of its time."""
+    """Return whether `card` is this node's current card or an earlier version, as an older share set lists
+    it.
+    """
     if card.version == own.version:
         return card == own
     return card.version < own.version and card.kind == own.kind
 
 
 def check_thresholds(manifest: Manifest) -> None:
+    """Refuse a roster in which one holder alone, or the service signers alone, reach the threshold."""
     if manifest.threshold < 2:
         raise Refusal("threshold_too_low", "one holder alone would have the key")
-    # R1: service signers and coordinator count as one party that holds all their shares.
+    # R1: the service signers and the coordinator count as one party that holds all their shares.
     if manifest.service_members() >= manifest.threshold:
         raise Refusal(
             "service_has_threshold",
@@ -161,12 +173,13 @@ def check_thresholds(manifest: Manifest) -> None:
 
 
 def check_operators(intent: Intent, manifest: Manifest, source: Manifest | None) -> None:
-    """R29: who owns which node is the coordinator's knowledge, but each holder has one owner at most.
+    """Refuse an intent that overstates how many independent operators are needed to use the key (R29).
 
-    So no key can need more operators than holders, and the service is one operator (R1).
+    Only the coordinator knows who owns which node, but each holder has at most one owner. So a key cannot
+    need more operators than holders, and all service signers count as one operator (R1).
     """
     rosters = [manifest]
-    # A source that stays is a way to the key as well.
+    # A source group that is not retired can still use the key.
     if source is not None and source.group_id not in {manifest.group_id, *_retired(intent)}:
         rosters.append(source)
     at_most = min(each.threshold - max(0, each.service_members() - 1) for each in rosters)
@@ -179,9 +192,10 @@ def check_operators(intent: Intent, manifest: Manifest, source: Manifest | None)
 
 
 def check_overlap(intent: Intent, manifest: Manifest, main: Collection[str]) -> None:
-    """R29: a Recovery group of nearly the same people as Main recovers nothing that they lose together.
+    """Refuse a Recovery group with nearly the same holders as Main, unless the requester accepted that (R29).
 
-    main: node ids of the Main group, as far as this node knows them.
+    Such a group cannot recover what these holders lose together. `main` holds the node ids of the Main group,
+    as far as this node knows them.
     """
     others = [node_id for node_id in manifest.node_ids if node_id not in main]
     if manifest.role == "recovery" and main and len(others) <= 1 and not intent.overlap_accepted:
@@ -200,23 +214,30 @@ def check_shared_nodes(
     own_id: str,
     held: Collection[str],
 ) -> None:
-    """Where the vault's policy wants every node in one group only; held: groups of this node's shares."""
+    """Refuse a node that would be in two groups of the vault, if the vault policy forbids that.
+
+    `held` holds the ids of the vault's groups in which this node has shares.
+    """
     if policy.shared_nodes:
         return
-    stays = {manifest.group_id, *_retired(intent)}
-    taken = set(source.node_ids) if source is not None and source.group_id not in stays else set()
-    if own_id in manifest.node_ids and set(held) - stays:
-        taken.add(own_id)
-    shared = sorted(taken & set(manifest.node_ids))
+    exempt_groups = {manifest.group_id, *_retired(intent)}
+    in_other_groups = (
+        set(source.node_ids) if source is not None and source.group_id not in exempt_groups else set()
+    )
+    if own_id in manifest.node_ids and set(held) - exempt_groups:
+        in_other_groups.add(own_id)
+    shared = sorted(in_other_groups & set(manifest.node_ids))
     if shared:
         raise Refusal("node_shared", f"{shared[0]} holds a share of another group of the vault already")
 
 
 def check_not_revoked(manifest: Manifest, revoked: Collection[str]) -> None:
-    """R6: what took a node's place also ended its membership."""
-    gone = [node_id for node_id in manifest.node_ids if node_id in revoked]
-    if gone:
-        raise Refusal("revoked_node", f"{gone[0]} was replaced in this vault and gets no share again")
+    """Refuse a roster that contains a node that was replaced in this vault (R6)."""
+    revoked_members = [node_id for node_id in manifest.node_ids if node_id in revoked]
+    if revoked_members:
+        raise Refusal(
+            "revoked_node", f"{revoked_members[0]} was replaced in this vault and gets no share again"
+        )
 
 
 def _retired(intent: Intent) -> set[str]:
@@ -224,6 +245,9 @@ def _retired(intent: Intent) -> set[str]:
 
 
 def _check_fits(intent: Intent, reference: GroupReference, manifest: Manifest) -> None:
+    """Check that the roster agrees with the intent on organisation, vault, group, role, epoch, threshold and
+    size.
+    """
     pairs = (
         ("organisation", intent.organisation_id, manifest.organisation_id),
         ("vault", intent.vault_id, manifest.vault_id),

@@ -1,6 +1,6 @@
-"""The files in which a node's operator says what it may do: TOML whose tables are records.
+"""Strict parsing of the TOML files in which a node's operator writes rules. Each table becomes a record.
 
-A misspelt entry is an error: it must not silently widen or narrow what the node does.
+A misspelt entry is an error, because it must not silently widen or narrow what the node does.
 """
 
 import tomllib
@@ -20,8 +20,10 @@ MAX_FILE_BYTES = 1 << 16
 
 
 class Table(Record):
-    """A table of such a file, or all of it. LATEST: the newest version of the file that is known, from 2 on
-    with a member `version`."""
+    """The base class for a table of such a file, or for the whole file.
+
+    `LATEST` is the newest known version of the file. If it is 2 or more, the class has a field `version`.
+    """
 
     DEFAULTS: ClassVar[bool] = True
     LATEST: ClassVar[int] = 1
@@ -29,9 +31,10 @@ class Table(Record):
     @classmethod
     @lru_cache(maxsize=8)
     def of_text(cls, text: str, name: str) -> Self:
-        """A whole file's; kept, since a running node looks at its file before and after each exchange.
+        """Parse the text of a whole file. `name` is the file's name for error messages.
 
-        name: for errors. Raises NodeError bad_policy.
+        The result is cached, because a running node reads its file before and after each sync. Raises
+        NodeError bad_policy.
         """
         try:
             document = tomllib.loads(text)
@@ -44,18 +47,18 @@ T = TypeVar("T", bound=Table)
 
 
 def texts(choices: tuple[str, ...] | None = None) -> Form:
-    """A list of texts, of `choices` where there are any."""
+    """Return the codec for a list of strings, which must be among `choices` if these are given."""
     return record.texts(choices=choices, max_length=MAX_FILE_BYTES, repeated=True)
 
 
 def ids() -> Form:
-    """A list of ids of vaults or organisations, however they are typed; "*": all."""
+    """Return the codec for a list of vault or organisation ids, which it normalises. "*" means all."""
 
     def read(fields: Fields, name: str) -> tuple[str, ...]:
-        path, given = fields.path(name), texts().read(fields, name)
+        path, entries = fields.path(name), texts().read(fields, name)
         return tuple(
             "*" if text.strip() == "*" else _id(text, f"{path}[{position}]")
-            for position, text in enumerate(given)
+            for position, text in enumerate(entries)
         )
 
     return Form(read, list)
@@ -72,7 +75,9 @@ Id = Annotated[str, Form(lambda fields, name: _id(Fields.text(fields, name), fie
 
 
 def tables(of: type[Record], name: str) -> Form:
-    """[[name]]"""
+    """Return the codec for an array of TOML tables, `[[name]]`, each of which is parsed as the record class
+    `of`.
+    """
 
     def read(fields: Fields, name: str) -> tuple[Record, ...]:
         path, entries = fields.path(name), fields.take(name)
@@ -84,7 +89,10 @@ def tables(of: type[Record], name: str) -> Form:
 
 
 def read_toml(path: Path, of: type[T]) -> T | None:
-    """What the file says, None where there is none. Raises NodeError bad_policy, naming the entry."""
+    """Read and parse a TOML file as the class `of`, or return None if the file does not exist.
+
+    Raises NodeError bad_policy, which names the faulty entry.
+    """
     if not path.exists():
         return None
     try:
@@ -98,14 +106,16 @@ def read_toml(path: Path, of: type[T]) -> T | None:
 
 
 def parse(document: Mapping[str, Any], of: type[T]) -> T:
-    """Read a parsed file. Raises NodeError bad_policy."""
-    left = dict(document)
-    version = left.get("version")
+    """Check the `version` of a parsed TOML document and convert it to the class `of`. Raises NodeError
+    bad_policy.
+    """
+    entries = dict(document)
+    version = entries.get("version")
     if type(version) is not int or not 1 <= version <= of.LATEST:
         raise NodeError("bad_policy", f"version: must be {' or '.join(map(str, range(1, of.LATEST + 1)))}")
     if of.LATEST == 1:
-        del left["version"]
+        del entries["version"]
     try:
-        return of.from_json(left)
+        return of.from_json(entries)
     except ValueError as error:
         raise NodeError("bad_policy", str(error)) from None

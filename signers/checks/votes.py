@@ -1,4 +1,4 @@
-"""Who has approved: signatures by certified or pinned keys, counted as every node counts them (R9, R13)."""
+"""Verification of approval signatures against certified or pinned keys, and vote counting (R9, R13)."""
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
@@ -19,14 +19,16 @@ from wire.policy import VaultPolicy
 
 @dataclass(frozen=True)
 class Presented:
-    """The decisions that the coordinator shows: node approvals, and votes of passkeys."""
+    """The decisions that the coordinator presents, parsed but not verified: those of nodes, and passkey
+    votes.
+    """
 
     by_node: tuple[Approval, ...] = ()
     by_passkey: tuple[PasskeyApproval, ...] = ()
 
 
 def parse_decisions(presented: Iterable[Json]) -> Presented:
-    """Raises Refusal bad_approval."""
+    """Parse the decisions that the coordinator presents. Raises Refusal bad_approval if one is malformed."""
     try:
         return _parse(list(presented))
     except WireError as error:
@@ -34,22 +36,26 @@ def parse_decisions(presented: Iterable[Json]) -> Presented:
 
 
 def readable_decisions(presented: Iterable[Json]) -> Presented:
-    """Those that parse; what does not is no decision."""
-    found = []
+    """Parse the decisions that the coordinator presents, and skip the malformed ones."""
+    well_formed = []
     for item in presented:
         try:
             _parse([item])
         except WireError:
             continue
-        found.append(item)
-    return _parse(found)
+        well_formed.append(item)
+    return _parse(well_formed)
 
 
 def check_approval(
     decision: Approval, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
 ) -> None:
-    """cards: of everybody who may decide (wire.ballot). The target's keys equal the pinned ones (R5), the
-    source's the certified ones; a database row's key is never used.
+    """Check that a node's decision is for this request and validly signed, and that an approval was given in
+    time.
+
+    `cards` holds the cards of all holders who may vote (`wire/ballot.py`). The keys of target holders equal
+    the pinned keys (R5), and those of source holders equal the certified keys. A key from a database row is
+    never used.
 
     Raises Refusal: approval_of_other_request, unknown_approver, forged_approval, approval_out_of_time.
     """
@@ -77,9 +83,10 @@ def check_passkey_vote(
     cards: Mapping[str, HolderCard],
     newest: HolderCard | None,
 ) -> None:
-    """newest: the latest card that this node knows of the holder, which may be later than the roster's.
+    """Verify a passkey vote, and refuse it if the holder has removed that passkey from its card since.
 
-    Raises Refusal: former_credential, and the codes of wire.ballot.check_passkey.
+    `newest` is the holder's latest card that this node knows, which may be newer than the card in the roster.
+    Raises Refusal: former_credential, and the codes of `wire.ballot.check_passkey`.
     """
     try:
         check_passkey(vote, intent, digest, cards)
@@ -93,8 +100,10 @@ def check_passkey_vote(
 def approvals(
     presented: Presented, intent: Intent, digest: bytes, cards: Mapping[str, HolderCard]
 ) -> frozenset[str]:
-    """Holders of whom every signature that their card asks for is there and valid; what is not counts as not
-    there."""
+    """Return the ids of the holders who have approved with every signature that their card requires.
+
+    Invalid signatures are ignored and raise nothing.
+    """
     by_node, by_passkey = set(), set()
     for decision in presented.by_node:
         try:
@@ -122,7 +131,9 @@ def _parse(items: list[Json]) -> Presented:
 
 
 def check_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy, approved: Collection[str]) -> None:
-    """Every vote of the request must be won. Raises Refusal missing_approval."""
+    """Check that the holders in `approved` win every vote that the request needs. Raises Refusal
+    missing_approval.
+    """
     for vote in votes(intent, manifest, policy):
         if not vote.won(approved):
             missing = [node_id for node_id in vote.node_ids if node_id not in approved]
@@ -135,9 +146,9 @@ def check_votes(intent: Intent, manifest: Manifest, policy: VaultPolicy, approve
 
 
 def check_dealers(intent: Intent, dealers: tuple[str, ...], approved: Collection[str]) -> None:
-    """R21: exactly t eligible source holders deal, each of whom approved. Raises Refusal bad_dealers.
+    """Check that the dealers or signers are exactly t eligible source holders who have all approved (R21).
 
-    approved: without nodes that were replaced (R6).
+    `approved` must not contain replaced nodes (R6). Raises Refusal bad_dealers.
     """
     if intent.source is None:
         if dealers:

@@ -1,1 +1,1 @@
-"""The coordinator as a node sees it: calls to it, and its answers, read field by field."""
+"""The node's client for the coordinator: HTTP transport, event stream and response parsing."""

@@ -1,4 +1,4 @@
-"""What the coordinator answers, read field by field: it is only a messenger, and may be a hostile one."""
+"""The coordinator's responses. The node validates every field, as the coordinator may be hostile."""
 
 from base64 import b64decode, b64encode
 from collections.abc import Iterable
@@ -24,27 +24,30 @@ from wire.record import Form, Hash, HexHash, Record, integer, several, text, tex
 from wire.signed_request import SignedRequest
 
 R = TypeVar("R", bound=Record)
-# A manifest of 100 holders has about 60 kB, and with four passkeys each ten times as much.
-# An intent may hold 96 KiB of messages to sign, in hex.
+# A manifest of 100 holders has about 60 kB, and ten times as much if each holder has four passkeys. An intent
+# may contain 96 KiB of messages to sign, in hex.
 _MAX_MANIFEST, _MAX_INTENT = 1 << 20, 1 << 19
 _MAX_ITEMS = 4096
-# Of one request. Sites of 0.1.0 send a vault's whole history each time: forty years of a Refresh a day.
+# These limits apply to one request. A coordinator of 0.1.0 sends a vault's whole history each time, so they
+# allow for forty years of a daily Refresh.
 _MAX_CERTIFICATES, _MAX_DECREES = 1 << 14, 1 << 12
 
 
 class Said(Record):
-    """Fields of a newer coordinator are passed over: nothing here is signed or trusted."""
+    """The base class of response records. Unknown fields of a newer coordinator are ignored, as nothing here
+    is signed or trusted.
+    """
 
     LOOSE: ClassVar[bool] = True
 
 
 def _shown(**rules: Any) -> Form:
-    """Text for the operator's eyes."""
+    """Return the codec for untrusted text that is shown to the operator, which it sanitises."""
     return Form(lambda fields, name: plain(fields.text(name, **rules)))
 
 
 def _base64(value: Json) -> bytes:
-    """Empty for what is no base64, which then fails as what it should be."""
+    """Decode base64, or return empty bytes for an invalid value, which the later parsing then rejects."""
     if not isinstance(value, str):
         return b""
     try:
@@ -54,6 +57,7 @@ def _base64(value: Json) -> bytes:
 
 
 def _certificate(value: Json) -> bytes:
+    """Decode a base64 certificate, or return empty bytes if it is invalid or too large."""
     data = _base64(value)
     return data if len(data) <= MAX_CERTIFICATE_BYTES else b""
 
@@ -74,7 +78,7 @@ _Certificates = Annotated[
 
 @dataclass(frozen=True)
 class ShownCheckpoint(Said):
-    """A checkpoint and the digests of the rows since the one that the node has, 32 bytes each."""
+    """A checkpoint of the audit log, with the 32-byte digests of the rows since the node's last one."""
 
     checkpoint: Checkpoint
     digests: Annotated[
@@ -84,26 +88,30 @@ class ShownCheckpoint(Said):
 
 @dataclass(frozen=True)
 class Peer:
-    """A node that the coordinator calls `name`; only the card's keys are more than its word (R4)."""
+    """A node that the coordinator lists. Only the card's keys can be verified; `name` is the coordinator's
+    claim (R4).
+    """
 
     name: str
     card: HolderCard
 
     @classmethod
     def read_all(cls, value: Json) -> "list[Peer]":
-        """Raises WireError."""
+        """Parse the response of the peers endpoint. Raises WireError."""
         fields = Fields(value, "answer")
-        found = [
-            cls(plain(each.text("name", max_length=100)), HolderCard.from_json(each.take("holder_card")))
-            for each in fields.objects("peers", max_length=MAX_PEERS)
+        peers = [
+            cls(plain(entry.text("name", max_length=100)), HolderCard.from_json(entry.take("holder_card")))
+            for entry in fields.objects("peers", max_length=MAX_PEERS)
         ]
         fields.end()
-        return found
+        return peers
 
 
 @dataclass(frozen=True)
 class _Texts(Said):
-    """The canonical JSON of a request, "" where there is none, and the decisions about it."""
+    """The canonical JSON texts of a request, each "" if it does not apply, and the decisions about the
+    request.
+    """
 
     intent: Annotated[str, text(max_length=_MAX_INTENT)]
     manifest: Annotated[str, text(max_length=_MAX_MANIFEST)]
@@ -114,15 +122,16 @@ class _Texts(Said):
 
     @cached_property
     def digest(self) -> str:
-        """Of the intent's text, in hex, whether it parses or not."""
+        """Return the digest of the intent's text in hex, whether or not the text is a valid intent."""
         return intent_digest(self.intent.encode()).hex()
 
 
 @dataclass(frozen=True)
 class DecreeDocuments(_Texts):
-    """A request of the vault that changed what nodes must know of it.
+    """The documents of a past request that changed a vault's share sets, policy or Main group.
 
-    certificate: the encoded final one of a Recovery into another group, the proof of an Erase, else empty.
+    `certificate` is the encoded final certificate of a request that made shares, or the proof of an Erase. It
+    is empty for other requests.
     """
 
     certificate: _Certificate = b""
@@ -130,10 +139,11 @@ class DecreeDocuments(_Texts):
 
 @dataclass(frozen=True)
 class Documents(_Texts):
-    """Everything that a node needs to judge a request.
+    """All documents that a node needs in order to check a request.
 
-    certificates: encoded, for the walk to the anchor; decrees: the oldest first; signed_request: the API
-    client's (wire.signed_request), "" for none.
+    `certificates` holds encoded certificates for the chain to the trust anchor. `decrees` holds the vault's
+    governance changes, oldest first. `signed_request` is the API client's signed request
+    (`wire/signed_request.py`), or "" if there is none.
     """
 
     certificates: _Certificates = ()
@@ -141,27 +151,31 @@ class Documents(_Texts):
     signed_request: Annotated[str, replace(text(max_length=SignedRequest.MAX_BYTES), sparse=True)] = ""
 
     def as_decree(self) -> DecreeDocuments:
-        """The request alone, as others are shown it once it is over."""
+        """Return the request without its proofs, in the form in which completed requests are stored and
+        shown.
+        """
         return DecreeDocuments(**{name: getattr(self, name) for name in _Texts.__annotations__})
 
     def proofs(self) -> str:
-        """Certificates and decrees as one canonical JSON text, to keep beside the others; "" for none."""
+        """Return the certificates and governance changes as one canonical JSON text to store, or "" if there
+        are none.
+        """
         if not self.certificates and not self.decrees:
             return ""
-        said = self.to_json()
-        return canonical_bytes({name: said[name] for name in ("certificates", "decrees")}).decode()
+        document = self.to_json()
+        return canonical_bytes({name: document[name] for name in ("certificates", "decrees")}).decode()
 
 
 @dataclass(frozen=True)
 class PresentedRequest(Said):
-    """An open request."""
+    """An open request that the coordinator presents to the node."""
 
     documents: Documents
 
 
 @dataclass(frozen=True)
 class Closed(Said):
-    """A request that is over."""
+    """A request that the coordinator reports as closed, with its state."""
 
     digest: HexHash
     state: Annotated[str, _shown(max_length=32)]
@@ -169,7 +183,10 @@ class Closed(Said):
 
 @dataclass(frozen=True)
 class Start(Said):
-    """A ceremony to join. session_id: hex; dealers: node ids of who deals or signs, none for KeyGen."""
+    """The coordinator's order to start a ceremony.
+
+    `session_id` is in hex. `dealers` holds the ids of the nodes that deal or sign, and is empty for a KeyGen.
+    """
 
     session_id: HexHash
     attempt: Annotated[int, integer()]
@@ -179,7 +196,7 @@ class Start(Said):
 
 @dataclass(frozen=True)
 class RoundMessages(Said):
-    """The envelopes of one round."""
+    """The other participants' encoded envelopes for one round of a ceremony."""
 
     session_id: HexHash
     round: Annotated[int, integer(high=255)]
@@ -199,7 +216,9 @@ class PeerAbort(Said):
 
 @dataclass(frozen=True)
 class Ended(Said):
-    """A ceremony that is over; certificate: encoded, or empty."""
+    """A ceremony that the coordinator reports as ended. `certificate` is its encoded final certificate, or
+    empty.
+    """
 
     session_id: HexHash
     state: Annotated[str, _shown(max_length=32)]
@@ -209,7 +228,9 @@ class Ended(Said):
 
 @dataclass(frozen=True)
 class ItemError(Said):
-    """An item of the call that was not taken, e.g. "messages[0]"."""
+    """The error for an item of the node's request that the coordinator did not accept, for example
+    "messages[0]".
+    """
 
     item: Annotated[str, text(max_length=64)]
     code: Annotated[str, _shown(max_length=64)]
@@ -217,14 +238,14 @@ class ItemError(Said):
 
 
 def _good(of: type[R], items: Iterable[Json]) -> list[R]:
-    """Those that parse."""
-    found = []
+    """Parse each item as the record class `of`, and skip the malformed ones."""
+    records = []
     for item in items:
         try:
-            found.append(of.from_json(item))
+            records.append(of.from_json(item))
         except WireError:
             continue
-    return found
+    return records
 
 
 def _passkeys(fields: Fields, name: str) -> tuple[PasskeyApproval, ...]:
@@ -233,7 +254,7 @@ def _passkeys(fields: Fields, name: str) -> tuple[PasskeyApproval, ...]:
 
 @dataclass(frozen=True)
 class GivenCode(Said):
-    """What the holder typed on the coordinator's page (R33)."""
+    """A confirmation code that the holder typed on the coordinator's page (R33)."""
 
     digest: HexHash
     code: Annotated[str, text(max_length=16)]
@@ -241,7 +262,7 @@ class GivenCode(Said):
 
 @dataclass(frozen=True)
 class ShownFreeze(Said):
-    """A holder's word, and the certificates that lead to a set of which it has a share."""
+    """A holder's signed freeze, with the certificate chain to a share set of that holder."""
 
     freeze: Freeze
     certificates: _Certificates
@@ -255,13 +276,13 @@ class ShownErasure(Said):
     proof: Annotated[bytes, Form(lambda fields, name: _base64(fields.take(name)), _written)]
 
     def as_history(self) -> DecreeDocuments:
-        """Return the Erase in the form in which a node keeps past requests."""
+        """Return the Erase in the form in which a node stores past requests."""
         return replace(self.documents.as_decree(), certificate=self.proof)
 
 
 @dataclass(frozen=True)
 class Answer(Said):
-    """The answer to one sync call."""
+    """The response to one sync request."""
 
     NAME = "answer"
 
@@ -271,28 +292,31 @@ class Answer(Said):
     messages: Annotated[tuple[RoundMessages, ...], several(RoundMessages, _MAX_ITEMS)] = ()
     aborts: Annotated[tuple[PeerAbort, ...], several(PeerAbort, _MAX_ITEMS)] = ()
     ended: Annotated[tuple[Ended, ...], several(Ended, _MAX_ITEMS)] = ()
-    # Final certificates of the newest sets of groups in which this node is or was a member (R30).
+    # These are the final certificates of the newest share sets of the groups in which this node is or was a
+    # member (R30).
     certificates: _Certificates = ()
-    # Votes of passkeys of this node's own holder. What does not parse is passed over.
+    # These are the passkey votes of this node's own holder. Malformed votes are skipped.
     passkeys: Annotated[tuple[PasskeyApproval, ...], Form(_passkeys)] = ()
-    # Sites of 0.1.0 know none.
+    # A coordinator of 0.1.0 sends neither of the next two fields.
     codes: Annotated[tuple[GivenCode, ...], replace(several(GivenCode, _MAX_ITEMS), sparse=True)] = ()
     freezes: Annotated[tuple[ShownFreeze, ...], replace(several(ShownFreeze, _MAX_ITEMS), sparse=True)] = ()
-    # Ids of vaults with governance changes or policy statements that this node has not fetched.
+    # These are the ids of the vaults with governance changes or policy statements that this node has not
+    # fetched.
     policy_news: Annotated[tuple[str, ...], replace(texts(max_length=_MAX_ITEMS), sparse=True)] = ()
     erasures: Annotated[
         tuple[ShownErasure, ...], replace(several(ShownErasure, _MAX_ITEMS), sparse=True)
     ] = ()
     errors: Annotated[tuple[ItemError, ...], several(ItemError, _MAX_ITEMS)] = ()
-    # The next checkpoint of the coordinator's audit log.
+    # This is the next checkpoint of the coordinator's audit log.
     audit: ShownCheckpoint | None = None
 
 
 @dataclass(frozen=True)
 class News(Answer):
-    """A line of the stream, or what came of items: only what there is.
+    """A pushed event of the stream, or the response to submitted items. It is a sync response without its
+    empty fields.
 
-    look: there is more than this says, for `sync` to find.
+    `look` is true if the coordinator has more for the node, which the node must fetch with a sync request.
     """
 
     DEFAULTS: ClassVar[bool] = True
@@ -302,7 +326,7 @@ class News(Answer):
 
 @dataclass(frozen=True)
 class ShownGroup(Said):
-    """The roster of a share set."""
+    """The roster of a share set, with the hash of the set's certificate."""
 
     manifest: Annotated[str, text(max_length=_MAX_MANIFEST)]
     certificate_hash: Hash
@@ -314,11 +338,12 @@ def _statements(fields: Fields, name: str) -> tuple[PolicyStatement, ...]:
 
 @dataclass(frozen=True)
 class PolicyNews(Said):
-    """The response to a policy statement.
+    """The response to a node's policy statement.
 
-    decrees: the governance changes that the node lacks, the oldest first; groups: each group that can sign,
-    with its former holders; certificates: lead from both to the trust anchor; statements: of the other nodes;
-    erasures: completed Erase requests that precede one of the changes.
+    `decrees` holds the governance changes that the node lacks, oldest first. `groups` holds the rosters of
+    each group that can sign, including those of its former holders. `certificates` links both to the trust
+    anchor. `statements` holds the other nodes' policy statements. `erasures` holds the completed Erase
+    requests that precede one of the changes.
     """
 
     NAME = "answer"
@@ -334,7 +359,7 @@ class PolicyNews(Said):
 
 @dataclass(frozen=True)
 class Beginning(Said):
-    """The KeyGen or Import that gave a vault its key, and its final certificate."""
+    """The intent of the KeyGen or Import that gave a vault its key, with its final certificate."""
 
     NAME = "answer"
 
@@ -344,14 +369,16 @@ class Beginning(Said):
 
 @dataclass(frozen=True)
 class Enrolment:
-    """organisation_id: "" for a node of the service itself; name: what the coordinator calls the node."""
+    """The response to an enrolment: the node's organisation ("" for a service signer) and its name on the
+    coordinator.
+    """
 
     organisation_id: str
     name: str
 
     @classmethod
     def parse(cls, value: Json) -> "Enrolment":
-        """Raises WireError."""
+        """Parse the response of the enrolment endpoint. Raises WireError."""
         fields = Fields(value, "answer")
         organisation = fields.take("organisation_id")
         name = plain(fields.text("name", max_length=200, empty=True))
@@ -361,10 +388,10 @@ class Enrolment:
 
 
 def read_introductions(value: Json) -> tuple[Introduction, ...]:
-    """What others say of nodes. Raises WireError."""
+    """Parse other holders' introductions from a response, and skip malformed ones. Raises WireError."""
     return tuple(_good(Introduction, Fields(value, "answer").list("introductions", max_length=_MAX_ITEMS)))
 
 
 def read_lacking(value: Json) -> tuple[str, ...]:
-    """The digests of past requests that the coordinator lacks, in hex. Raises WireError."""
+    """Parse the hex digests of the past requests that the coordinator lacks. Raises WireError."""
     return tuple(each.hex() for each in Fields(value, "answer").hexes("lacking", 32, max_length=_MAX_ITEMS))

@@ -1,11 +1,11 @@
-"""HTTP/1.1 over connections that last: one POST after the other to one address.
+"""A small pool of HTTP/1.1 keep-alive connections for POST requests to one origin.
 
-urllib3 makes the connections, with TLS, and Python's http.client speaks over them. urllib3's own calls took
-five times the processor time, which was a sixth of what a signature costs a node.
+urllib3 opens the connections, including TLS, and Python's http.client sends the requests. urllib3's own
+request path took five times the processor time, which was a sixth of what a signature costs a node.
 
 A server may close an idle connection while the next request is on its way, and the client cannot tell that
 from a server that failed after it had acted. So only a request that is safe to repeat uses an idle
-connection, and it is sent again on a new one if the idle one breaks before the response begins.
+connection, and it is sent again on a new connection if the idle one breaks before the response begins.
 """
 
 import select
@@ -26,7 +26,7 @@ _CHUNK = 1 << 16
 
 
 class Connections:
-    """Those to one address. limit: how many wait for the next call."""
+    """The keep-alive connections to one origin. At most `limit` idle connections are kept."""
 
     def __init__(self, url: str, limit: int = 1) -> None:
         self._url = parse_url(url)
@@ -35,10 +35,11 @@ class Connections:
     def post(
         self, path: str, content: bytes, headers: Mapping[str, str], silence_s: float, *, repeatable: bool
     ) -> tuple[int, Iterator[bytes]]:
-        """The answer's status, and its content as it comes.
+        """Send a POST request, and return the status and an iterator over the chunks of the response body.
 
-        silence_s: how long the other side may say nothing. repeatable: whether the server may receive the
-        request twice. Raises urllib3's errors where there was no connection, and OSError where it broke.
+        `silence_s` is the read timeout in seconds. `repeatable` says whether the server may receive the
+        request twice. Raises urllib3's errors if no connection could be opened, and OSError if the connection
+        broke.
         """
         idle = self._waited() if repeatable else None
         try:
@@ -49,7 +50,8 @@ class Connections:
             try:
                 fresh = self._connected()
             except urllib3.exceptions.HTTPError:
-                # The first request may have arrived, so the caller must not hear that nothing was sent.
+                # The first request may have arrived, so the caller must not get an error which means that
+                # nothing was sent.
                 raise broken from None
         return self._exchange(fresh, path, content, headers, silence_s)
 
@@ -61,79 +63,87 @@ class Connections:
         headers: Mapping[str, str],
         silence_s: float,
     ) -> tuple[int, Iterator[bytes]]:
+        """Send one request on `connection`, and close the connection if that fails."""
         connection.sock.settimeout(silence_s)
         try:
-            answer = _ask(connection, path, content, headers)
+            response = _ask(connection, path, content, headers)
         except client.HTTPException as error:
             connection.close()
             raise ConnectionError(f"the answer is no HTTP: {error!r}") from None
         except BaseException:
             connection.close()
             raise
-        return answer.status, self._read(connection, answer)
+        return response.status, self._read(connection, response)
 
-    def _read(self, connection: client.HTTPConnection, answer: client.HTTPResponse) -> Iterator[bytes]:
-        over = False
+    def _read(self, connection: client.HTTPConnection, response: client.HTTPResponse) -> Iterator[bytes]:
+        """Yield the chunks of the response body, and return the connection to the pool if the body was
+        complete.
+        """
+        complete = False
         try:
-            while data := answer.read1(_CHUNK):
+            while data := response.read1(_CHUNK):
                 yield data
-            if answer.length:
+            if response.length:
                 raise ConnectionError("the answer was cut short")
-            over = True
+            complete = True
         except client.HTTPException as error:
             raise ConnectionError(f"the answer was cut short: {error!r}") from None
         finally:
-            answer.close()
-            if over and connection.sock is not None:  # else this was the last answer on it
+            response.close()
+            if complete and connection.sock is not None:  # Without a socket, the server has closed it.
                 self._waiting.append(connection)
             else:
                 connection.close()
 
     def _waited(self) -> client.HTTPConnection | None:
-        """One that is still open."""
+        """Take an idle connection that is still open from the pool, or return None if there is none."""
         while True:
             try:
-                found = self._waiting.pop()
+                connection = self._waiting.pop()
             except IndexError:
                 return None
-            # What comes unasked behind an answer is the end.
-            poll = select.poll()  # `select` takes no more than 1,024 files
-            poll.register(found.sock, select.POLLIN)
+            # An idle connection is readable only if the server has closed it.
+            poll = select.poll()  # `select` supports only 1,024 file descriptors.
+            poll.register(connection.sock, select.POLLIN)
             if not poll.poll(0):
-                return found
-            found.close()
+                return connection
+            connection.close()
 
     def _connected(self) -> client.HTTPConnection:
-        made = client.HTTPConnection((self._url.host or "").strip("[]"), self._url.port)
+        connection = client.HTTPConnection((self._url.host or "").strip("[]"), self._url.port)
         if self._url.scheme == "https":
-            made.default_port = client.HTTPS_PORT
-        made.sock = self._connect()
-        made.auto_open = 0
-        return made
+            connection.default_port = client.HTTPS_PORT
+        connection.sock = self._connect()
+        connection.auto_open = 0
+        return connection
 
     def _connect(self) -> socket:
         host, port = self._url.host or "", self._url.port
         if self._url.scheme == "https":
-            made: HTTPConnection = HTTPSConnection(host, port, timeout=_CONNECT_S, cert_reqs="CERT_REQUIRED")
+            connection: HTTPConnection = HTTPSConnection(
+                host, port, timeout=_CONNECT_S, cert_reqs="CERT_REQUIRED"
+            )
         else:
-            made = HTTPConnection(host, port, timeout=_CONNECT_S)
+            connection = HTTPConnection(host, port, timeout=_CONNECT_S)
         try:
-            made.connect()
+            connection.connect()
         except ssl.SSLError as error:
             raise urllib3.exceptions.SSLError(error) from None
-        found: socket = made.sock
-        return found
+        sock: socket = connection.sock
+        return sock
 
 
 def _ask(
     connection: client.HTTPConnection, path: str, content: bytes, headers: Mapping[str, str]
 ) -> client.HTTPResponse:
-    # With `Accept-Encoding: identity`, for a small answer must not unpack to a huge one (N06).
+    """Write a POST request to the connection, and return the response once its headers have arrived."""
+    # This also sends `Accept-Encoding: identity`, so that a small response cannot decompress to a huge one
+    # (N06).
     connection.putrequest("POST", _target(path))
     for name, value in headers.items():
         connection.putheader(name, value)
     connection.putheader("Content-Length", str(len(content)))
-    # Whoever refuses a call may do so before it has read it.
+    # A server that refuses a request may respond and close the connection before it has read the body.
     with suppress(BrokenPipeError, ConnectionResetError):
         connection.endheaders(content)
     return connection.getresponse()
@@ -141,5 +151,7 @@ def _ask(
 
 @lru_cache(maxsize=64)
 def _target(path: str) -> str:
-    """The path as HTTP has it. By itself one that begins with `//` would be taken for a host."""
+    """Return the percent-encoded request target. The dummy host keeps a path that begins with `//` from being
+    read as a host.
+    """
     return parse_url(f"http://localhost{path}").request_uri

@@ -1,4 +1,4 @@
-"""What the coordinator says while it happens, read in a thread of its own."""
+"""The reader of the coordinator's stream of pushed events, which runs in a background thread."""
 
 import time
 from collections.abc import Iterator
@@ -9,14 +9,17 @@ from signers.coordinator.answers import News
 from signers.coordinator.transport import MAX_ANSWER_BYTES, TransportError, read_answer
 from wire.canonical import CanonicalError, parse_json
 
-# The code of an end that is no fault.
+# This error code means that the coordinator ended the stream normally.
 ENDED = "stream_ended"
-# Beyond that nobody is there who takes them.
+# If more events than this are queued, the node is not consuming them, and the stream is closed.
 _MAX_WAITING = 4096
 
 
 class Stream:
-    """Lines of an answer that goes on. One thread takes them."""
+    """A queue of pushed events, filled by a background thread from the lines of a streaming response.
+
+    Only one thread may take events from it.
+    """
 
     def __init__(self, lines: Iterator[bytes]) -> None:
         self._lines: SimpleQueue[bytes | TransportError] = SimpleQueue()
@@ -37,22 +40,25 @@ class Stream:
             self._lines.put(end)
 
     def take(self, wait_s: float) -> list[News]:
-        """What has been said since; waits for the first. Raises TransportError once the stream has ended."""
+        """Return all queued events, waiting up to `wait_s` seconds for the first one.
+
+        Raises TransportError once the stream has ended and no event is left.
+        """
         if self._end is not None:
             raise self._end
-        heard: list[News] = []
-        until = time.monotonic() + wait_s
+        events: list[News] = []
+        deadline = time.monotonic() + wait_s
         while True:
             try:
-                line = self._lines.get(timeout=0 if heard else max(0.0, until - time.monotonic()))
+                line = self._lines.get(timeout=0 if events else max(0.0, deadline - time.monotonic()))
             except Empty:
-                return heard
+                return events
             if isinstance(line, TransportError):
                 self._end = line
-                if heard:
-                    return heard
+                if events:
+                    return events
                 raise line
-            heard.append(_news(line))
+            events.append(_news(line))
 
 
 def _news(line: bytes) -> News:

@@ -1,5 +1,7 @@
-"""Outbound HTTP to the coordinator: signed calls, keep-alive, TLS except to loopback. Bodies are never
-logged."""
+"""The node's HTTP client for the coordinator: signed requests, keep-alive, and TLS except to loopback.
+
+Request and response bodies are never logged.
+"""
 
 import secrets
 import time
@@ -40,18 +42,19 @@ ENROL_PATH, PEERS_PATH, SYNC_PATH = "/node/v1/enrol", "/node/v1/peers", "/node/v
 HISTORY_PATH, FREEZE_PATH, ANCHOR_PATH = "/node/v1/history", "/node/v1/freeze", "/node/v1/anchor"
 INTRODUCTIONS_PATH, POLICIES_PATH = "/node/v1/introductions", "/node/v1/policies"
 ITEMS_PATH, STREAM_PATH = "/node/v1/items", "/node/v1/stream"
-# A round in which 14 others send what 64 ECDSA signatures take; a longer answer is dropped unread (N06).
+# This is enough for a round in which 14 other signers send the messages for 64 ECDSA signatures. A longer
+# response is dropped without being parsed (N06).
 MAX_ANSWER_BYTES = 52 << 20
 _READ_MARGIN_S = 20.0
-# The coordinator gives a sign of life every 15 s.
+# The coordinator sends a heartbeat on the stream every 15 seconds.
 _SILENCE_S = 40.0
 
 
 class TransportError(NodeError):
-    """The call did not get a usable answer; try again later.
+    """A request that got no usable response. It can be retried later.
 
-    status: of HTTP, or 0; reason: the server's own error code, or ""; sent: whether the call may have
-    arrived.
+    `status` is the HTTP status or 0, and `reason` is the server's error code or "". `sent` says whether the
+    request may have reached the server.
     """
 
     def __init__(
@@ -62,33 +65,43 @@ class TransportError(NodeError):
 
     @property
     def refused(self) -> bool:
-        """Whether the other side has certainly not done what it was asked for."""
+        """Return whether the server has certainly not acted: the request was not sent, or its status is below
+        500.
+        """
         return not self.sent or 0 < self.status < 500
 
 
 class Transport(Protocol):
-    """How a node reaches its coordinator."""
+    """The interface through which a node reaches its coordinator."""
 
     def sync(self, body: dict[str, Json], wait_ms: int) -> Answer:
-        """One exchange; waits up to `wait_ms` for news. Raises TransportError."""
+        """Send a sync request, and long-poll for up to `wait_ms` for updates. Raises TransportError."""
 
     def hand_in(self, items: dict[str, Json]) -> Answer:
-        """Say this alone, and wait for nothing. Raises TransportError."""
+        """Submit decisions and protocol messages without waiting for updates. Raises TransportError."""
 
     def history(self, digests: Sequence[str], requests: Sequence[DecreeDocuments]) -> tuple[str, ...]:
-        """Hand in past requests; which of `digests` the coordinator lacks then. Raises TransportError."""
+        """Upload past requests, and return those of `digests` that the coordinator still lacks. Raises
+        TransportError.
+        """
 
-    def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
-        """Hand in own words; what others say for the requests `digests`. Raises TransportError."""
+    def introduce(
+        self, introductions: Sequence[Introduction], digests: Sequence[str]
+    ) -> tuple[Introduction, ...]:
+        """Submit this node's introductions, and return those of others for the requests `digests`.
+
+        Raises TransportError.
+        """
 
     def policies(self, statement: PolicyStatement) -> PolicyNews:
-        """Send this node's policy statement, and return the news of its vault. Raises TransportError."""
+        """Send this node's policy statement, and return the updates for its vault. Raises TransportError."""
 
 
 class JsonClient:
-    """POSTs JSON to one address over HTTPS, or over HTTP to this machine only.
+    """A client that POSTs JSON to one base URL, over HTTPS or, to loopback only, over HTTP.
 
-    connections: how many threads may call at the same time.
+    `connections` is the number of idle connections to keep, which should be the number of threads that use
+    the client.
     """
 
     def __init__(self, url: str, connections: int = 1) -> None:
@@ -98,7 +111,7 @@ class JsonClient:
         self._connections = Connections(self._origin, connections)
 
     def path(self, path: str) -> str:
-        """The path as the server sees it."""
+        """Return the full path that the server sees, including the prefix of the base URL."""
         return self._prefix + path
 
     def post(
@@ -111,10 +124,12 @@ class JsonClient:
         may_be_empty: bool = False,
         repeatable: bool = True,
     ) -> Json:
-        """The answer to `content`, which the server may take `wait_s` to give. Raises TransportError.
+        """POST `content`, and return the parsed JSON response. The server may hold the request for `wait_s`
+        seconds.
 
-        may_be_empty: an answer without a body (204) is an empty object. repeatable: false for a request
-        that must not arrive twice; all others are idempotent, since nodes retry them after any failure.
+        With `may_be_empty`, a response without a body (204) gives an empty object. `repeatable` is false for
+        a request that must not arrive twice; all others are idempotent, because nodes retry them after any
+        failure. Raises TransportError.
         """
         try:
             status, parts = self._sent(path, content, headers, wait_s + _READ_MARGIN_S, repeatable)
@@ -124,19 +139,22 @@ class JsonClient:
         return {} if may_be_empty and status == HTTPStatus.NO_CONTENT else _parse(status, data)
 
     def lines(self, path: str, content: bytes, headers: dict[str, str]) -> Iterator[bytes]:
-        """The lines of an answer that goes on, as they come. Raises TransportError, also after a silence."""
+        """POST `content`, and yield the lines of the streaming response as they arrive.
+
+        Raises TransportError, also if the server sends nothing for too long.
+        """
         try:
             status, parts = self._sent(path, content, headers, _SILENCE_S, repeatable=True)
             if status != 200:
                 _parse(status, _read(parts))
-            begun = bytearray()
+            buffer = bytearray()
             for data in parts:
-                begun += data
+                buffer += data
                 if b"\n" in data:
-                    *whole, rest = begun.split(b"\n")
-                    begun = bytearray(rest)
-                    yield from map(bytes, whole)
-                if len(begun) > MAX_ANSWER_BYTES:
+                    *complete_lines, rest = buffer.split(b"\n")
+                    buffer = bytearray(rest)
+                    yield from map(bytes, complete_lines)
+                if len(buffer) > MAX_ANSWER_BYTES:
                     raise TransportError(
                         "answer_too_large", f"a line is larger than {MAX_ANSWER_BYTES} bytes"
                     )
@@ -146,8 +164,8 @@ class JsonClient:
     def _sent(
         self, path: str, content: bytes, headers: dict[str, str], silence_s: float, repeatable: bool
     ) -> tuple[int, Iterator[bytes]]:
-        said = {**headers, "Content-Type": "application/json"}
-        return self._connections.post(self.path(path), content, said, silence_s, repeatable=repeatable)
+        all_headers = {**headers, "Content-Type": "application/json"}
+        return self._connections.post(self.path(path), content, all_headers, silence_s, repeatable=repeatable)
 
     def _unreachable(self, error: Exception) -> TransportError:
         unsent, why = unsent_because(error)
@@ -155,7 +173,10 @@ class JsonClient:
 
 
 class HttpTransport:
-    """The node API: every call is signed by the node. connections: see JsonClient."""
+    """The client of the coordinator's node API. It signs every request with the node's identity key.
+
+    `connections` is passed on to `JsonClient`.
+    """
 
     def __init__(self, url: str, node_id: str, sign: Callable[[bytes], bytes], connections: int = 1) -> None:
         self._client = JsonClient(url, connections)
@@ -164,7 +185,7 @@ class HttpTransport:
         self._sign = sign
 
     def another(self) -> "HttpTransport":
-        """The same with connections of its own, for another thread."""
+        """Return a copy of this transport with its own connections, for use in another thread."""
         return HttpTransport(self._url, self._node_id, self._sign)
 
     def sync(self, body: dict[str, Json], wait_ms: int) -> Answer:
@@ -173,20 +194,22 @@ class HttpTransport:
         )
 
     def hand_in(self, items: dict[str, Json]) -> Answer:
-        answer = self._client.post(ITEMS_PATH, *self._signed(ITEMS_PATH, items), may_be_empty=True)
-        return read_answer(answer, News.from_json)
+        response = self._client.post(ITEMS_PATH, *self._signed(ITEMS_PATH, items), may_be_empty=True)
+        return read_answer(response, News.from_json)
 
     def listen(self) -> Iterator[bytes]:
-        """What the coordinator says from now on, in lines. Raises TransportError."""
+        """Open the event stream, and yield its lines as they arrive. Raises TransportError."""
         yield from self._client.lines(STREAM_PATH, *self._signed(STREAM_PATH, {}))
 
     def history(self, digests: Sequence[str], requests: Sequence[DecreeDocuments]) -> tuple[str, ...]:
         body: dict[str, Json] = {"digests": list(digests), "requests": [each.to_json() for each in requests]}
         return read_answer(self.call(HISTORY_PATH, body, 0), read_lacking)
 
-    def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
+    def introduce(
+        self, introductions: Sequence[Introduction], digests: Sequence[str]
+    ) -> tuple[Introduction, ...]:
         body: dict[str, Json] = {
-            "introductions": [each.to_json() for each in words],
+            "introductions": [each.to_json() for each in introductions],
             "digests": list(digests),
         }
         return read_answer(self.call(INTRODUCTIONS_PATH, body, 0), read_introductions)
@@ -197,29 +220,31 @@ class HttpTransport:
         )
 
     def beginning(self, vault_id: str) -> Beginning:
-        """How a vault began, as the coordinator says. Raises TransportError."""
+        """Fetch the unverified intent and certificate that created a vault's key. Raises TransportError."""
         return read_answer(self.call(ANCHOR_PATH, {"vault_id": vault_id}, 0), Beginning.from_json)
 
     def freeze(self, freeze: Freeze) -> None:
-        """Have the coordinator tell everybody. Raises TransportError."""
+        """Submit a freeze for the coordinator to pass on to all other nodes. Raises TransportError."""
         self.call(FREEZE_PATH, {"freeze": freeze.to_json()}, 0)
 
     def enrol(self, code: str, card: HolderCard) -> Enrolment:
-        """Give the coordinator this node's card, against a one-time code. Raises TransportError."""
+        """Enrol this node by sending its card and a one-time enrolment code. Raises TransportError."""
         body: dict[str, Json] = {"code": code, "holder_card": card.to_json(), "software": __version__}
-        answer = self._client.post(ENROL_PATH, *self._signed(ENROL_PATH, body), repeatable=False)
-        return read_answer(answer, Enrolment.parse)
+        response = self._client.post(ENROL_PATH, *self._signed(ENROL_PATH, body), repeatable=False)
+        return read_answer(response, Enrolment.parse)
 
     def peers(self) -> list[Peer]:
-        """Whom this node may be in a group with, as the coordinator says. Raises TransportError."""
+        """Fetch the coordinator's list of the nodes that may share a group with this node. Raises
+        TransportError.
+        """
         return read_answer(self.call(PEERS_PATH, {}, 0), Peer.read_all)
 
     def call(self, path: str, body: dict[str, Json], wait_s: float) -> Json:
-        """The answer to a signed call. Raises TransportError."""
+        """Send a signed request, and return the parsed JSON response. Raises TransportError."""
         return self._client.post(path, *self._signed(path, body), wait_s)
 
     def _signed(self, path: str, body: dict[str, Json]) -> tuple[bytes, dict[str, str]]:
-        """The content of a call, and its headers."""
+        """Return the encoded body of a request and the headers with its signature."""
         content = canonical_bytes(body)
         return content, sign_request(
             self._sign,
@@ -232,27 +257,32 @@ class HttpTransport:
 
 
 class BackOff:
-    """Pauses between failed calls: the first retry at once, then doubling with jitter up to 30 s."""
+    """Exponential backoff for failed requests: the first retry is almost immediate, then pauses double up to
+    30 s.
+    """
 
     def __init__(self) -> None:
         self._failures = 0
 
     def succeeded(self) -> None:
+        """Reset the backoff after a request has succeeded."""
         self._failures = 0
 
     def next_pause(self) -> float:
-        """Seconds to wait after another failure."""
+        """Count another failure, and return the seconds to wait before the retry."""
         self._failures += 1
         if self._failures == 1:
-            # One failure means little: a web process of several may have been restarted.
+            # A single failure means little: one of several web processes may have been restarted.
             return 0.05
         longest = min(30.0, 0.25 * 2.0 ** min(self._failures, 10))
-        # Jitter, so that nodes do not come back all at once.
+        # The jitter keeps all nodes from retrying at the same moment.
         return longest * (0.5 + secrets.randbelow(1000) / 2000)
 
 
 def check_url(url: str) -> str:
-    """The coordinator's address, usable. Raises NodeError bad_url or tls_required."""
+    """Validate the coordinator's URL, and return it without a trailing slash. Raises NodeError: bad_url,
+    tls_required.
+    """
     try:
         parts = urlsplit(url)
         _ = parts.port
@@ -272,7 +302,7 @@ def check_url(url: str) -> str:
 
 
 def unsent_because(error: Exception) -> tuple[bool, str]:
-    """Whether no connection was made at all, and why not."""
+    """Return whether a network error proves that the request was never sent, and its description."""
     match error:
         case urllib3.exceptions.NameResolutionError():
             return True, "there is no such host"
@@ -289,6 +319,7 @@ def unsent_because(error: Exception) -> tuple[bool, str]:
 
 
 def _read(parts: Iterator[bytes]) -> bytes:
+    """Join the chunks of a response body. Raises TransportError if the body is too large."""
     data = bytearray()
     for part in parts:
         data += part
@@ -298,6 +329,7 @@ def _read(parts: Iterator[bytes]) -> bytes:
 
 
 def _parse(status: int, data: bytes) -> Json:
+    """Return the JSON of a response with status 200. Raises TransportError for any other response."""
     try:
         value = parse_json(data, max_bytes=MAX_ANSWER_BYTES)
     except CanonicalError:
@@ -313,7 +345,9 @@ def _parse(status: int, data: bytes) -> Json:
 
 
 def read_answer(value: Json, read: Callable[[Json], T]) -> T:
-    """What `read` makes of an answer. Raises TransportError bad_answer where it is none."""
+    """Convert the JSON of a response with the parser `read`. Raises TransportError bad_answer if it is
+    invalid.
+    """
     try:
         return read(value)
     except WireError as error:
@@ -322,7 +356,7 @@ def read_answer(value: Json, read: Callable[[Json], T]) -> T:
 
 @lru_cache(maxsize=8)
 def is_loopback(url: str) -> bool:
-    """Whether the address can only be this machine."""
+    """Return whether the URL's host is `localhost` or a loopback address."""
     host = urlsplit(url).hostname or ""
     if host == "localhost":
         return True

@@ -1,1 +1,1 @@
-"""What a node keeps: identity, pins, anchors, shares, sessions, requests, and the database under them."""
+"""The node's persistent state: identity, pins, trust anchors, shares, sessions and requests."""

@@ -1,7 +1,7 @@
-"""What a node knows of each vault: its anchor, the certified share sets, and who was replaced (R6).
+"""The stored trust anchor of each vault, with its certified share sets and its replaced nodes (R6).
 
-An anchor comes from a KeyGen or Import that the node took part in, or from its operator. From then on only
-what is proved by the chain of certificates, or approved by those whom it names, changes what the node knows.
+An anchor comes from a KeyGen or Import in which the node took part, or is pinned by its operator. After that
+it changes only through what the certificate chain proves, or what the holders named in that chain approve.
 """
 
 from collections.abc import Iterable
@@ -24,16 +24,19 @@ from wire.record import Record, Time
 
 _COLUMNS = "vault_id, anchor, checked_how, pinned_by, pinned_at"
 _MADE_HERE = "made with this node"
-# The highest epoch that a share set can have (wire.set_statement).
+# This is the highest epoch that a share set can have (wire.set_statement).
 _EVERY_EPOCH = 2**32 - 1
-# Prefix of a setting. Backups omit it, because the coordinator can show the RoleChange again.
+# This is the prefix of a setting's name. Backups omit the setting, because the coordinator can show the
+# RoleChange again.
 _KEPT = "kept_as_signing_group:"
 
 
 @dataclass(frozen=True)
 class AnchorRecord(Record):
-    """An anchor and how it came here: checked_how and pinned_by as the operator said; pinned_at: Unix
-    milliseconds."""
+    """A stored trust anchor with its provenance.
+
+    `checked_how` and `pinned_by` are the operator's own notes. `pinned_at` is in Unix milliseconds.
+    """
 
     anchor: Anchor
     checked_how: Words
@@ -41,29 +44,33 @@ class AnchorRecord(Record):
     pinned_at: Time
 
     def mac(self, data_key: DataKey) -> bytes:
-        # As of pins: whoever can only write to the database cannot make an anchor.
+        """Return the MAC that authenticates this record in the database."""
+        # As with pins, the MAC keeps an attacker who can only write to the database from forging an anchor.
         texts = (self.checked_how, self.pinned_by, str(self.pinned_at))
         return data_key.mac("quorate/pinned-anchor/v1", self.anchor.encode(), *(t.encode() for t in texts))
 
 
 @dataclass(frozen=True)
 class NewestSet:
-    """The latest certified share set of a group that the node knows of."""
+    """The epoch and certificate hash of the latest certified share set that the node knows of a group."""
 
     epoch: int
     certificate_hash: bytes
 
 
 class Anchors:
-    """The anchors, trusted certificates and revoked nodes of one node."""
+    """The tables of trust anchors, trusted certificates, retired share sets, revoked nodes and exported
+    vaults.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database
-        # Vaults of which this process has learned something since signers.vault.policy_sync last looked.
+        # These are the ids of the vaults that this process has updated since `signers/vault/policy_sync.py`
+        # last read them.
         self.changed: set[str] = set()
 
     def get(self, vault_id: str, data_key: DataKey) -> AnchorRecord | None:
-        """The anchor of a vault, authenticated. Raises Refusal anchor_tampered."""
+        """Return the anchor of a vault after verifying its MAC, or None. Raises Refusal anchor_tampered."""
         rows = self._database.rows(f"SELECT {_COLUMNS}, mac FROM anchors WHERE vault_id = ?", (vault_id,))  # noqa: S608
         if not rows:
             return None
@@ -73,19 +80,21 @@ class Anchors:
         return record
 
     def all(self) -> list[AnchorRecord]:
-        """All anchors as written; not authenticated, for display only."""
+        """Return all anchors without verifying their MACs. Use them for display only."""
         rows = self._database.rows(f"SELECT {_COLUMNS} FROM anchors ORDER BY vault_id")  # noqa: S608
         return [_record(row) for row in rows]
 
     def unauthenticated(self, vault_id: str) -> Anchor | None:
-        """Return the anchor of a vault as it is stored, for display only."""
+        """Return the anchor of a vault without verifying its MAC. Use it for display only."""
         rows = self._database.rows("SELECT anchor FROM anchors WHERE vault_id = ?", (vault_id,))
         return Anchor.parse(rows[0][0].encode()) if rows else None
 
     def pin(
         self, anchor: Anchor, *, checked_how: str, pinned_by: str, pinned_at: int, data_key: DataKey
     ) -> None:
-        """The operator pins what another holder exported (R6). Raises NodeError anchor_known."""
+        """Store an anchor that the operator has compared with another holder (R6). Raises NodeError
+        anchor_known.
+        """
         if self.get(anchor.vault_id, data_key) is not None:
             raise NodeError(
                 "anchor_known",
@@ -94,31 +103,33 @@ class Anchors:
         self._write(AnchorRecord(anchor, checked_how, pinned_by, pinned_at), data_key)
 
     def adopted(self, intent: Intent, certificate: Certificate, data_key: DataKey, now: int) -> None:
-        """Note a request that has made its share set; certificate: the verified final one.
+        """Update the vault's records after a request has created its share set, in the caller's transaction.
 
-        now: Unix milliseconds. Part of the caller's transaction. Raises Refusal anchor_tampered.
+        This trusts the verified final `certificate`, creates the anchor of a new vault, retires old sets,
+        revokes replaced nodes, and changes the Main group after a Recovery. `now` is in Unix milliseconds.
+        Raises Refusal anchor_tampered.
         """
         vault_id = intent.vault_id
         if intent.source is None and self.get(vault_id, data_key) is None:
             self._write(AnchorRecord(first_anchor(intent, certificate), _MADE_HERE, "", now), data_key)
         self.trust(certificate, vault_id, data_key, group_id=intent.target.group_id)
         self.retire(vault_id, intent.retires)
-        for each in intent.replaces:
-            self.revoke(vault_id, each.old)
+        for replacement in intent.replaces:
+            self.revoke(vault_id, replacement.old)
         record = self.get(vault_id, data_key)
-        # A certificate that comes late must not undo a later change of the Main group.
+        # A certificate that arrives late must not undo a later change of the Main group.
         if record is not None and moves_main(intent, record.anchor) and is_later(intent, record.anchor):
             self.move_main(intent, data_key)
 
     def change_policy(self, intent: Intent, data_key: DataKey) -> None:
-        """The policy that the holders have approved is in force (R12), and no earlier freeze is."""
+        """Apply a verified PolicyChange to the anchor, and lift the freezes that are older than it (R12)."""
         with self._database.transaction():
             Freezes(self._database).lift(intent.vault_id, intent.not_before)
             PendingChanges(self._database).verified(intent)
             self._change(intent, data_key, policy_hash=intent.new_policy_hash)
 
     def move_main(self, intent: Intent, data_key: DataKey) -> None:
-        """The target group is Main, as the holders have approved (R16)."""
+        """Make the target group of a verified RoleChange or Recovery the Main group in the anchor (R16)."""
         with self._database.transaction():
             record = self.get(intent.vault_id, data_key)
             if record is not None and intent.original_main:
@@ -127,7 +138,7 @@ class Anchors:
             self._change(intent, data_key, main_group_id=intent.target.group_id, main_since=intent.not_before)
 
     def note_former_main(self, vault_id: str, group_id: str, outcome: str) -> None:
-        """Record what a RoleChange did to the old Main group: wire.intent.RETIRED or CONVERTED."""
+        """Record what a RoleChange did to the old Main group. `outcome` is RETIRED or CONVERTED."""
         if outcome == RETIRED:
             self.retire_group(vault_id, group_id)
         else:
@@ -149,16 +160,18 @@ class Anchors:
         put(self._database, "anchors", "vault_id", {"vault_id": anchor.vault_id, **row})
         self.changed.add(anchor.vault_id)
 
-    # certified share sets
+    # Certified share sets
 
     def trust(
         self, certificate: Certificate, vault_id: str, data_key: DataKey, *, group_id: str = ""
     ) -> None:
-        """Keep a certificate that was verified back to the anchor; group_id: when its roster was seen."""
+        """Store a certificate that was verified back to the anchor. Pass `group_id` if the set's roster was
+        seen.
+        """
         hash, encoded = certificate.hash(), certificate.encode()
-        known = self._known(hash, data_key)
-        group_id = group_id or (known[1] if known else "")
-        if known == (vault_id, group_id, encoded):
+        stored = self._known(hash, data_key)
+        group_id = group_id or (stored[1] if stored else "")
+        if stored == (vault_id, group_id, encoded):
             return
         row = {
             "hash": hash,
@@ -172,24 +185,26 @@ class Anchors:
         self.changed.add(vault_id)
 
     def certificate(self, certificate_hash: bytes, data_key: DataKey) -> Certificate | None:
-        """A trusted certificate, authenticated. Raises Refusal anchor_tampered."""
+        """Return a trusted certificate after verifying its MAC, or None. Raises Refusal anchor_tampered."""
         known = self._known(certificate_hash, data_key)
         return _parsed(known[2]) if known else None
 
     def group_of(self, certificate_hash: bytes) -> str:
-        """Whose set a certificate describes, "" where this node has not seen the roster."""
+        """Return the id of the group whose share set a certificate describes, or "" if its roster was not
+        seen.
+        """
         rows = self._database.rows("SELECT group_id FROM certificates WHERE hash = ?", (certificate_hash,))
         return str(rows[0][0]) if rows else ""
 
     def newest(self, group_id: str) -> NewestSet | None:
-        """The latest certified set of a group that this node knows of."""
+        """Return the latest certified share set that this node knows of a group, or None."""
         rows = self._database.rows(
             "SELECT epoch, hash FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1", (group_id,)
         )
         return NewestSet(rows[0][0], rows[0][1]) if rows else None
 
     def newest_certificate(self, group_id: str) -> Certificate | None:
-        """Return the certificate of the group's latest known set; not authenticated, for display only."""
+        """Return the certificate of the group's latest known share set, without verifying its MAC."""
         sql = "SELECT certificate FROM certificates WHERE group_id = ? ORDER BY epoch DESC LIMIT 1"
         return next((_parsed(encoded) for (encoded,) in self._database.rows(sql, (group_id,))), None)
 
@@ -199,7 +214,10 @@ class Anchors:
         return newest is not None and self.is_retired(vault_id, group_id, newest.epoch)
 
     def trusted(self, data_key: DataKey) -> list[tuple[str, str, bytes]]:
-        """(vault id, group id, encoded certificate) of all, authenticated. Raises Refusal anchor_tampered."""
+        """Return the vault id, group id and encoding of every trusted certificate, after verifying the MACs.
+
+        Raises Refusal anchor_tampered.
+        """
         rows = self._database.rows("SELECT hash FROM certificates ORDER BY vault_id, group_id, epoch")
         return [known for row in rows if (known := self._known(row[0], data_key)) is not None]
 
@@ -214,7 +232,7 @@ class Anchors:
         return [(row[0], row[1]) for row in rows]
 
     def holders(self, vault_id: str, data_key: DataKey) -> set[str]:
-        """Node ids of who holds a certified set of the vault, as far as this node knows."""
+        """Return the node ids of the holders of each group's newest known share set, except retired sets."""
         newest = [(group_id, self.newest(group_id)) for group_id in self.groups(vault_id)]
         sets = (
             self.certificate(each.certificate_hash, data_key)
@@ -224,6 +242,9 @@ class Anchors:
         return {node_id for certificate in sets if certificate for node_id in holders_of(certificate)}
 
     def _known(self, certificate_hash: bytes, data_key: DataKey) -> tuple[str, str, bytes] | None:
+        """Return the vault id, group id and encoding of a trusted certificate after verifying its MAC, or
+        None.
+        """
         rows = self._database.rows(
             "SELECT vault_id, group_id, certificate, mac FROM certificates WHERE hash = ?",
             (certificate_hash,),
@@ -237,33 +258,38 @@ class Anchors:
             )
         return vault_id, group_id, encoded
 
-    # keys that have left
+    # Exported keys
 
     def mark_exported(self, vault_id: str, now: int) -> None:
-        """The whole private keys of the vault were given to somebody, and stay with them (R19)."""
+        """Record for ever that the vault's whole private keys were given to somebody (R19)."""
         insert(self._database, "exported", {"vault_id": vault_id, "time": now}, once=True)
 
     def exported(self) -> dict[str, int]:
-        """Vault id -> when, in Unix milliseconds, of all exports that this node has heard of."""
+        """Return the time of the export, in Unix milliseconds, for each vault that this node knows as
+        exported.
+        """
         rows = self._database.rows("SELECT vault_id, time FROM exported ORDER BY vault_id")
         return {row[0]: int(row[1]) for row in rows}
 
-    # nodes that were replaced
+    # Replaced nodes
 
     def revoke(self, vault_id: str, node_id: str) -> None:
-        """No set of the vault is made for this node any more (R6, R28)."""
+        """Record that a node was replaced in a vault, and must never get a share of it again (R6, R28)."""
         insert(self._database, "revoked", {"vault_id": vault_id, "node_id": node_id}, once=True)
 
     def revoked(self, vault_id: str) -> frozenset[str]:
+        """Return the ids of the nodes that were replaced in the vault."""
         rows = self._database.rows("SELECT node_id FROM revoked WHERE vault_id = ?", (vault_id,))
         return frozenset(row[0] for row in rows)
 
-    # sets that were retired
+    # Retired share sets
 
     def retire(self, vault_id: str, sets: Iterable[RetiredSets]) -> None:
-        """No later set is made from these: what their holders still have is to be erased (R26, R28)."""
-        for each in sets:
-            row = {"vault_id": vault_id, "group_id": each.group_id, "epoch": each.epoch}
+        """Record share sets as retired: no new set may be dealt from them, and their shares must be erased
+        (R26, R28).
+        """
+        for retired in sets:
+            row = {"vault_id": vault_id, "group_id": retired.group_id, "epoch": retired.epoch}
             put(self._database, "retired", "vault_id, group_id", row, where="retired.epoch < excluded.epoch")
             self.changed.add(vault_id)
 
@@ -272,34 +298,36 @@ class Anchors:
         self.retire(vault_id, [RetiredSets(group_id, _EVERY_EPOCH, b"")])
 
     def is_retired(self, vault_id: str, group_id: str, epoch: int) -> bool:
-        """Whether the group's set of this epoch was retired by a request that succeeded."""
+        """Return whether a successful request has retired the group's share set of this epoch."""
         sql = "SELECT 1 FROM retired WHERE vault_id = ? AND group_id = ? AND epoch >= ?"
         return bool(self._database.rows(sql, (vault_id, group_id, epoch)))
 
     def revision(self) -> str:
-        """Changes when an anchor is pinned."""
+        """Return a value that changes whenever an anchor is pinned."""
         count, latest = self._database.rows("SELECT COUNT(*), MAX(pinned_at) FROM anchors")[0]
         return f"{count}/{latest}"
 
 
 def holders_of(certificate: Certificate) -> dict[str, bytes]:
-    """Node id -> signing key of the holders of a set, in index order."""
+    """Return the signing key of each holder of a certificate's share set, by node id and in index order."""
     context = certificate.statement.context
     return {each.node_id: each.verify_key for each in context.participants[: context.receivers]}
 
 
 def moves_main(intent: Intent, anchor: Anchor) -> bool:
-    """Whether a Recovery gives the shares to another group, which then is Main (R26)."""
+    """Return whether the intent is a Recovery into another group, which then becomes the Main group (R26)."""
     return intent.type == RECOVERY and intent.target.group_id != anchor.main_group_id
 
 
 def is_later(intent: Intent, anchor: Anchor) -> bool:
-    """Whether a change of the Main group was asked for after the one that the anchor tells (R16)."""
+    """Return whether the intent was requested after the last change of the Main group in the anchor (R16)."""
     return intent.not_before > anchor.main_since
 
 
 def first_anchor(intent: Intent, certificate: Certificate) -> Anchor:
-    """What is known of a vault once it has its key; certificate: the verified final one of the intent."""
+    """Return the initial trust anchor of a vault, from its KeyGen or Import and the verified final
+    certificate.
+    """
     return Anchor(
         organisation_id=intent.organisation_id,
         vault_id=intent.vault_id,
@@ -313,7 +341,7 @@ def first_anchor(intent: Intent, certificate: Certificate) -> Anchor:
 
 @lru_cache(maxsize=64)
 def _parsed(encoded: bytes) -> Certificate:
-    """Every request of a vault rests on the same ones."""
+    """Parse a certificate. The result is cached, because all requests of a vault use the same ones."""
     return Certificate.parse(encoded)
 
 

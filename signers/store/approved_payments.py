@@ -1,4 +1,4 @@
-"""An index of the payments that this node has approved lately, to find a payment that is requested twice."""
+"""An index of this node's recently approved payments, to detect a payment that is requested twice."""
 
 from dataclasses import astuple
 
@@ -15,7 +15,7 @@ RECENT_MS = MAX_LIFETIME_MS
 
 
 class ApprovedPayments:
-    """The approved payments of one node. Times are Unix milliseconds."""
+    """The `approved_payments` table. All times are in Unix milliseconds."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -36,26 +36,29 @@ class ApprovedPayments:
         """
         source = """requests WHERE digest IN (SELECT digest FROM approved_payments
             WHERE payment = ? AND digest <> ? AND time > ? ORDER BY time DESC LIMIT ?)"""
-        rest = intent.digest().hex(), now - RECENT_MS, limit
-        found = {
+        parameters = intent.digest().hex(), now - RECENT_MS, limit
+        by_digest = {
             record.digest: record
             for key in _keys(intent)
-            for record in select(self._database, RequestRecord, source, key, *rest)
+            for record in select(self._database, RequestRecord, source, key, *parameters)
         }
-        return sorted(found.values(), key=lambda record: -record.received_at)
+        return sorted(by_digest.values(), key=lambda record: -record.received_at)
 
 
 def _keys(intent: Intent) -> set[str]:
-    return {key for reading in intent.readings for key in payment_keys(intent, reading)}
+    return {key for decoded in intent.readings for key in payment_keys(intent, decoded)}
 
 
-def payment_keys(intent: Intent, reading: Reading) -> set[str]:
+def payment_keys(intent: Intent, decoded: Reading) -> set[str]:
     """Return a hash for each payment of a transaction. Fees differ between attempts, and are left out."""
     return {
         tagged_hash(
             "quorate/approved-payment/v1",
-            *(str(part).encode() for part in (intent.vault_id, *astuple(each.asset), each.amount, each.to)),
+            *(
+                str(part).encode()
+                for part in (intent.vault_id, *astuple(effect.asset), effect.amount, effect.to)
+            ),
         ).hex()
-        for each in reading.effects
-        if isinstance(each, Pay) and each.to != NETWORK
+        for effect in decoded.effects
+        if isinstance(effect, Pay) and effect.to != NETWORK
     }

@@ -1,8 +1,8 @@
-"""The node watches the coordinator's audit log: a log that was cut, forked or put back is found out here.
+"""The node's watch on the coordinator's audit log, which detects truncation, forks and rollbacks.
 
-It keeps the newest checkpoint that it countersigned and takes a later one only with the digests of all the
-rows between. The very first one it takes as it is. An alarm changes nothing of what the node signs: it is for
-people.
+The node stores the newest checkpoint that it has countersigned, and accepts a later one only with the digests
+of all rows in between. It accepts the very first checkpoint as it is. An alarm is only for people: it does
+not change what the node signs.
 """
 
 from collections.abc import Callable
@@ -13,7 +13,8 @@ from signers.store.rows import insert
 from wire.canonical import canonical_bytes, parse_json
 from wire.checkpoint import SEEN, Witness, judge
 
-# Countersigned checkpoints that are kept: a day, at one a minute. The newest covers all rows before it.
+# The node keeps this many countersigned checkpoints, which is one day at one a minute. The newest one covers
+# all earlier rows.
 MAX_KEPT = 1440
 ALARMS = {
     "audit_fork": "its audit log does not continue the one that this node has countersigned",
@@ -23,29 +24,31 @@ ALARMS = {
 
 
 class AuditWords:
-    """What this node signed about the audit log, in its database."""
+    """The `audit_words` table: this node's signed statements about the audit log, both countersignatures and
+    alarms.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def newest(self) -> Witness | None:
-        """The countersignature of the newest checkpoint seen."""
+        """Return this node's countersignature of the newest checkpoint, or None."""
         rows = self._database.rows(
             "SELECT word FROM audit_words WHERE verdict = ? ORDER BY sequence DESC LIMIT 1", (SEEN,)
         )
         return _parse(rows[0][0]) if rows else None
 
     def alarms(self) -> list[Witness]:
-        """One for each way in which the log contradicted itself since `forget`, the first."""
+        """Return the first alarm of each kind that was raised since the last call of `forget`."""
         rows = self._database.rows(
             "SELECT word FROM audit_words WHERE verdict <> ? ORDER BY verdict", (SEEN,)
         )
-        return [_parse(word) for (word,) in rows]
+        return [_parse(statement) for (statement,) in rows]
 
-    def add(self, word: Witness) -> None:
-        """Keep a word; of old countersignatures MAX_KEPT stay."""
-        text = canonical_bytes(word.to_json()).decode()
-        row = {"verdict": word.verdict, "sequence": word.checkpoint.sequence, "word": text}
+    def add(self, statement: Witness) -> None:
+        """Store a signed statement, and delete all but the newest `MAX_KEPT` countersignatures."""
+        text = canonical_bytes(statement.to_json()).decode()
+        row = {"verdict": statement.verdict, "sequence": statement.checkpoint.sequence, "word": text}
         insert(self._database, "audit_words", row)
         self._database.execute(
             """DELETE FROM audit_words WHERE verdict = ? AND sequence NOT IN
@@ -54,35 +57,39 @@ class AuditWords:
         )
 
     def forget(self) -> None:
-        """Begin anew with whatever checkpoint is shown next: the operator knows why the log went back."""
+        """Delete all statements, so that the next checkpoint is accepted as it is.
+
+        The operator does this after learning why the log was rolled back.
+        """
         self._database.execute("DELETE FROM audit_words")
 
 
 def consider(
-    words: AuditWords, shown: ShownCheckpoint, *, node_id: str, sign: Callable[[bytes], bytes], time: int
+    statements: AuditWords, shown: ShownCheckpoint, *, node_id: str, sign: Callable[[bytes], bytes], time: int
 ) -> Witness | None:
-    """Judge a checkpoint and keep the signed word about it; None where there is nothing new to say.
+    """Compare a checkpoint with the newest countersigned one, then sign and store a countersignature or an
+    alarm.
 
-    time: Unix milliseconds.
+    Return the signed statement, or None if there is nothing new to state. `time` is in Unix milliseconds.
     """
-    newest = words.newest()
+    newest = statements.newest()
     seen = newest.checkpoint if newest else None
     if seen == shown.checkpoint:
         return None
     verdict = judge(seen, shown.checkpoint, shown.digests) if seen else SEEN
     if seen and verdict == SEEN and seen.sequence == shown.checkpoint.sequence:
-        return None  # the same rows, signed once more
-    if any(alarm.verdict == verdict for alarm in words.alarms()):
+        return None  # The coordinator has signed the same rows again.
+    if any(alarm.verdict == verdict for alarm in statements.alarms()):
         return None
-    word = Witness(
+    statement = Witness(
         verdict=verdict,
         checkpoint=shown.checkpoint,
         earlier=None if verdict == SEEN else seen,
         node_id=node_id,
         time=time,
     ).signed_by(sign)
-    words.add(word)
-    return word
+    statements.add(statement)
+    return statement
 
 
 def _parse(text: str) -> Witness:

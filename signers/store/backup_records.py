@@ -1,4 +1,4 @@
-"""When this node last wrote a backup and last proved one, and of which share sets; its holders see it."""
+"""The times and share sets of this node's last backup and last restore test, which holders can see."""
 
 import json
 from collections.abc import Iterable
@@ -10,12 +10,17 @@ from wire.limits import MAX_BACKED_UP
 BACKUP, DRILL = "backup", "drill"
 
 
-def note(store: Store, act: str, certificate_hashes: Iterable[str], time: int) -> None:
-    """act: BACKUP or DRILL; certificate_hashes: hex; time: Unix milliseconds."""
+def note(store: Store, event: str, certificate_hashes: Iterable[str], time: int) -> None:
+    """Record a backup or a restore test: `event` is `BACKUP` or `DRILL`.
+
+    `certificate_hashes` names the share sets in hex, and `time` is in Unix milliseconds.
+    """
     sets = sorted(certificate_hashes)[:MAX_BACKED_UP]
-    store.set_setting(f"last_{act}", json.dumps({"time": time, "sets": sets}))
+    store.set_setting(f"last_{event}", json.dumps({"time": time, "sets": sets}))
 
 
 def known(store: Store) -> dict[str, Json]:
-    """For the coordinator: each act's time and certificate hashes, null for what was never done."""
-    return {act: json.loads(store.setting(f"last_{act}") or "null") for act in (BACKUP, DRILL)}
+    """Return the time and certificate hashes of the last backup and restore test, or null for each, for the
+    coordinator.
+    """
+    return {event: json.loads(store.setting(f"last_{event}") or "null") for event in (BACKUP, DRILL)}

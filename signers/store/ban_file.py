@@ -1,7 +1,7 @@
-"""Room for bans on a disk that is full: a small file in the node's folder, written over in place (R31).
+"""A small preallocated file in which a ban can be recorded even if the disk is full (R31).
 
-Its blocks are taken when it is made, so that a later write needs none. That does not hold on file systems
-that never write in place (btrfs, ZFS).
+Its blocks are allocated when it is created and then overwritten in place, so a later write needs no free
+space. That does not hold on copy-on-write file systems (btrfs, ZFS).
 """
 
 import os
@@ -14,19 +14,19 @@ from signers.store.database import STORAGE_FAILED
 Ban = tuple[bytes, int]
 
 _NAME = "bans.reserve"
-# A disk writes 512 bytes whole or not at all; no slot lies across two of them.
+# A disk writes a sector of 512 bytes atomically, and no slot spans two sectors.
 _SLOT, _SLOTS = 64, 64
 _EMPTY = bytes(_SLOT)
 
 
 class BanFile:
-    """Bans that the database does not have yet. One process at a time writes: see Database.alone."""
+    """The bans that are not in the database yet. `Database.alone` lets only one process write at a time."""
 
     def __init__(self, folder: Path) -> None:
         self._path = folder / _NAME
 
     def prepare(self) -> None:
-        """Take the room. Raises NodeError storage_failed: without it nobody could be banned."""
+        """Create the file at full size. Raises NodeError storage_failed, as no ban is safe without it."""
         try:
             if self._path.exists() and self._path.stat().st_size == _SLOT * _SLOTS:
                 return
@@ -43,13 +43,13 @@ class BanFile:
         return frozenset(_ban(slot) for slot in self._slots() if slot != _EMPTY)
 
     def add(self, ban: Ban) -> bool:
-        """Write it down; False where that fails. It is on the disk when this returns True."""
+        """Write a ban to a free slot. Return True once it is on the disk, or False if the write failed."""
         slots = self._slots()
         taken = _slot(ban) in slots
         return taken or (_EMPTY in slots and self._write(slots.index(_EMPTY), _slot(ban)))
 
     def drop(self, ban: Ban) -> None:
-        """The database has it by now."""
+        """Free the slot of a ban that is now in the database."""
         slots = self._slots()
         if _slot(ban) in slots:
             self._write(slots.index(_slot(ban)), _EMPTY)
@@ -73,7 +73,7 @@ class BanFile:
 
 def _slot(ban: Ban) -> bytes:
     certificate_hash, peer = ban
-    # 1: a slot in use is never empty, whatever it holds.
+    # The leading 1 makes a used slot differ from an empty one, whatever it holds.
     return (b"\x01" + peer.to_bytes(2, "big") + certificate_hash).ljust(_SLOT, b"\0")
 
 

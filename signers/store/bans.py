@@ -1,4 +1,4 @@
-"""With whom this node never signs again: holders that failed a check of their common secrets (R31)."""
+"""Bans of peers that failed a check of the pairwise ECDSA secrets: no more signing with them (R31)."""
 
 import time
 from collections.abc import Mapping
@@ -12,9 +12,10 @@ from signers.store.rows import insert
 
 
 class Bans:
-    """Bans by share set; a new epoch is another set, and the only thing that lifts one.
+    """The bans of each share set. Only a new epoch, which is a new share set, lifts a ban.
 
-    certificate_hash: 32 bytes, the set's; peer: the other holder's index in it.
+    In all methods, `certificate_hash` (32 bytes) identifies the share set, and `peer` is the other holder's
+    index in it.
     """
 
     def __init__(self, database: Database) -> None:
@@ -22,24 +23,24 @@ class Bans:
         self._file = BanFile(database.folder)
 
     def add(self, certificate_hash: bytes, peer: int, code: str) -> None:
-        """Durable when it returns; call it before anything else is sent. code: of mpc's BannedParticipant.
+        """Store a ban durably. Call this before anything else is sent. Raises NodeError storage_failed.
 
-        Raises NodeError storage_failed.
+        `code` is the code of the `BannedParticipant` error.
         """
         now = time.time_ns() // 1_000_000
         row = {"certificate_hash": certificate_hash, "peer": peer, "code": code, "time": now}
         insert(self._database, "bans", row, once=True)
 
     def of(self, certificate_hash: bytes) -> frozenset[int]:
-        """The banned holders of this set."""
+        """Return the indices of the banned holders of a share set."""
         rows = self._database.rows("SELECT peer FROM bans WHERE certificate_hash = ?", (certificate_hash,))
         unwritten = {peer for banned_in, peer in self._file.all() if banned_in == certificate_hash}
         return frozenset(unwritten.union(peer for (peer,) in rows))
 
     def check(self, context: SigningContext) -> None:
-        """May this node sign with all of them? Raises ProtocolAbort "banned_peer" that names one.
+        """Raise ProtocolAbort "banned_peer" if one of the other ECDSA signers is banned.
 
-        The other schemes have no secrets that a session could give away to the next.
+        The other schemes have no secrets that one session could leak for the next.
         """
         if not context.paired:
             return
@@ -50,10 +51,11 @@ class Bans:
     def receive(
         self, context: SigningContext, machine: SigningMachine, bodies: Mapping[int, bytes]
     ) -> SigningStep:
-        """What `machine.receive` gives, with bans kept. Raises NodeError storage_failed where none could be.
+        """Pass a round's messages to the signing machine, and ban a peer that fails a check.
 
-        Sessions run side by side, in one process or in several. One check at a time, and none after a ban:
-        else a cheat could lose as many bets on the same secrets as there are sessions.
+        Sessions run in parallel, in one process or in several. The checks run one at a time, and none runs
+        after a ban. Otherwise a cheating peer could make as many guesses at the same secrets as there are
+        sessions. Raises NodeError storage_failed if the ban could not be stored.
         """
         if not context.paired:
             return machine.receive(bodies)
@@ -66,11 +68,12 @@ class Bans:
                     return machine.receive(bodies)
                 except BannedParticipant as error:
                     failure = error
-                    # First where there is always room, and where no transaction that fails takes it back.
-                    kept = self._file.add((context.certificate_hash, error.index))
+                    # The file is written first: it always has room, and a failed transaction cannot undo the
+                    # write.
+                    in_file = self._file.add((context.certificate_hash, error.index))
                     self.add(context.certificate_hash, error.index, error.code)
         except NodeError:
-            if failure is None or not kept:
+            if failure is None or not in_file:
                 raise
         else:
             self._file.drop((context.certificate_hash, failure.index))

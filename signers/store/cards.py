@@ -1,7 +1,7 @@
-"""Holder cards: this node's own, which its operator changes, and the newest seen of each peer (R7).
+"""Holder cards: changes to this node's own card, and the newest known card of each peer (R7).
 
-A pin is about a node's keys, so a new card needs no new pin: these keys sign it. But a coordinator must not
-bring an old card back, on which a passkey stands that its holder has taken off since.
+A pin covers a node's keys, and these keys sign its card, so a new card needs no new pin. But the coordinator
+must not be able to bring back an old card that lists a passkey which its holder has removed since.
 """
 
 from dataclasses import replace
@@ -16,7 +16,7 @@ from wire.identity import NODE, HolderCard
 
 
 class SeenCards:
-    """The newest card of each peer that this node has seen in a roster of pinned nodes."""
+    """The `cards` table: the newest card of each peer that this node has seen in a checked roster."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -26,14 +26,16 @@ class SeenCards:
         return HolderCard.from_json(parse_json(rows[0][0].encode())) if rows else None
 
     def saw(self, card: HolderCard) -> None:
-        """Keep the card if it is newer than what is known."""
+        """Store the card if it is newer than the stored one."""
         text = canonical_bytes(card.to_json()).decode()
         row = {"node_id": card.node_id, "version": card.version, "card": text}
         put(self._database, "cards", "node_id", row, where="cards.version < excluded.version")
 
     def check(self, card: HolderCard) -> None:
-        """Raises Refusal: card_rolled_back for an older card than the newest, card_conflict for another card
-        of its version."""
+        """Refuse a card that is older than the stored one, or that differs from it in the same version.
+
+        Raises Refusal: card_rolled_back, card_conflict.
+        """
         known = self.newest(card.node_id)
         if known is None or known == card:
             return
@@ -48,7 +50,10 @@ class SeenCards:
 
 
 def with_passkey(card: HolderCard, credential: Credential, identity: Identity) -> HolderCard:
-    """The next card, on which the credential stands. Raises NodeError passkey_known, too_many_passkeys."""
+    """Return the next signed version of the card, with the passkey added.
+
+    Raises NodeError: passkey_known, too_many_passkeys.
+    """
     if card.credential(credential.id) is not None:
         raise NodeError("passkey_known", "this passkey is on the card already")
     if len(card.credentials) >= MAX_CREDENTIALS:
@@ -59,21 +64,28 @@ def with_passkey(card: HolderCard, credential: Credential, identity: Identity) -
 
 
 def without_passkey(card: HolderCard, fingerprint: str, identity: Identity) -> HolderCard:
-    """The next card, without the credential whose fingerprint (hex) begins so.
+    """Return the next signed version of the card, without the passkey whose hex fingerprint has this prefix.
 
-    Raises NodeError unknown_passkey, or last_passkey where the method needs one.
+    Raises NodeError: unknown_passkey, or last_passkey if the card's approval method needs a passkey.
     """
-    gone = [each for each in card.credentials if each.fingerprint().hex().startswith(fingerprint)]
-    if len(gone) != 1:
-        raise NodeError("unknown_passkey", f"{len(gone)} passkeys of the card begin with {fingerprint}")
-    left = tuple(each for each in card.credentials if each != gone[0])
-    if card.needs_passkey and not left:
+    matching = [
+        credential
+        for credential in card.credentials
+        if credential.fingerprint().hex().startswith(fingerprint)
+    ]
+    if len(matching) != 1:
+        raise NodeError("unknown_passkey", f"{len(matching)} passkeys of the card begin with {fingerprint}")
+    remaining = tuple(credential for credential in card.credentials if credential != matching[0])
+    if card.needs_passkey and not remaining:
         raise NodeError("last_passkey", "the card's votes need a passkey: set the method to node first")
-    return _signed(replace(card, credentials=left), identity)
+    return _signed(replace(card, credentials=remaining), identity)
 
 
 def with_method(card: HolderCard, method: str, identity: Identity) -> HolderCard:
-    """The next card, whose votes are given so. Raises NodeError no_passkey, method_unchanged."""
+    """Return the next signed version of the card, with another approval method.
+
+    Raises NodeError: no_passkey, method_unchanged.
+    """
     if method == card.method:
         raise NodeError("method_unchanged", f"the method is {method} already")
     if method != NODE and not card.credentials:

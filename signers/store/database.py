@@ -1,7 +1,7 @@
-"""A very small database adapter: the node's store on SQLite, and what it has in common with Postgres.
+"""A very small database adapter for the node's store: the common interface, and its SQLite implementation.
 
-SQL is written once with `?` for parameters and the types BLOB and SERIAL; Postgres gets its own spelling of
-the three (signers.store.postgres).
+SQL is written once, with `?` for parameters and with the types BLOB and SERIAL. `signers/store/postgres.py`
+translates these three for Postgres.
 """
 
 import fcntl
@@ -24,7 +24,8 @@ Row = tuple[Any, ...]
 STORAGE_FAILED = "storage_failed"
 _WRITES = re.compile(r"\s*(?:INSERT\b.*?\bINTO|UPDATE|DELETE\s+FROM)\s+(\w+)", re.DOTALL)
 _READS = re.compile(r"\b(?:FROM|JOIN)\s+(\w+)")
-# Tables about single requests and sessions, and what is looked up anew each time.
+# A write to these tables does not change `Database.revision`. They hold data about single requests and
+# sessions, or data from which no cached check is derived.
 _BESIDE = frozenset(
     {
         "approved_payments",
@@ -50,60 +51,73 @@ _BESIDE = frozenset(
         "statements",
     }
 )
-# Who there is one of: the program that runs the node, and the one that serves its API.
+# These are the lock roles. Only one process may run the node, and only one may serve its API.
 NODE, API = "node", "api"
 
 
 class TakenOver(NodeError):
-    """Another process has become what this one was while its database was away: this one has to end."""
+    """Another process took this process's lock while its database connection was down, so this process must
+    exit.
+    """
 
     def __init__(self) -> None:
         super().__init__("already_running", "another process took the node over while its database was away")
 
 
 class Database(Protocol):
-    """What the store needs of a database."""
+    """The interface that the node's store needs from a database."""
 
     @property
     def folder(self) -> Path:
-        """The node's folder, for the little that has to be written while the database is full."""
+        """Return the node's folder, for the few things that must be written even if the database is full."""
 
     def execute(self, sql: str, parameters: Sequence[Any] = ()) -> int:
-        """Run a statement; the number of rows it changed."""
+        """Run a statement, and return the number of rows that it changed."""
 
     def rows(self, sql: str, parameters: Sequence[Any] = ()) -> list[Row]: ...
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        """All or nothing, durable when it ends. A block inside a block is all or nothing too, and durable
-        when the outer one ends."""
+        """Run the block atomically. It is durable when the block ends.
+
+        A nested block is atomic too, and becomes durable when the outermost block ends.
+        """
 
     @contextmanager
     def alone(self) -> Iterator[None]:
-        """A transaction beside which no other of this kind runs, in whatever process or thread."""
+        """Run the block in a transaction that excludes other such transactions, in any process or thread."""
 
     def revision(self) -> object:
-        """Another one after each change of what a judgement can rest on; None where that cannot be told."""
+        """Return a value that changes with every write on which a cached check may depend.
+
+        Return None if the database cannot tell, in which case nothing may be cached.
+        """
 
     @contextmanager
     def steady(self) -> Iterator[None]:
-        """What others write in this block is seen after it, or in the next transaction."""
+        """Allow reads in this block to be cached.
+
+        Writes by other processes may become visible only after the block, or in the next transaction.
+        """
 
     def scrub(self) -> bool:
-        """Have the bytes of deleted rows overwritten where the database can; False when it has to be tried
-        again."""
+        """Overwrite the bytes of deleted rows, where the database can. Return False to ask for a retry."""
 
     def lock(self, role: str = NODE) -> bool:
-        """Become the one process that does this for the node; False when another does."""
+        """Take the lock that makes this the node's only process in `role`. Return False if another process
+        has it.
+        """
 
     def hold(self) -> None:
-        """Be it still, for the process's other connections; any thread may ask. Raises TakenOver."""
+        """Make sure that this process still has its lock. Any thread may call this. Raises TakenOver."""
 
     def close(self) -> None: ...
 
 
 class SqliteDatabase:
-    """SQLite in WAL mode with synchronous=FULL: a commit has reached the disk when it returns."""
+    """The node's database on SQLite, in WAL mode with synchronous=FULL: a commit is on the disk when it
+    returns.
+    """
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -114,7 +128,8 @@ class SqliteDatabase:
         self._lock_file: int | None = None
         self._changes = 0
         self._answers = _Answers()
-        # Of SQLite, which counts what others have committed; None where they may have done so since.
+        # This is SQLite's `data_version`, which changes with commits of other connections. It is None if it
+        # must be read again.
         self._version: int | None = None
         self._steady = False
 
@@ -125,7 +140,7 @@ class SqliteDatabase:
     def execute(self, sql: str, parameters: Sequence[Any] = ()) -> int:
         with StorageErrors():
             changed = self._connection.execute(_sqlite(sql), parameters).rowcount
-        # -1: no statement that changes rows, but perhaps the tables.
+        # The count is -1 for a statement that changes no rows but may change the schema.
         if changed:
             table = _written(sql)
             self._changes += table not in _BESIDE
@@ -137,12 +152,12 @@ class SqliteDatabase:
             return self._asked(sql, parameters)
         if self._version is None:
             self._seen()
-        question = sql, tuple(parameters)
-        found = self._answers.get(question)
-        if found is None:
-            found = self._asked(sql, parameters)
-            self._answers.keep(question, found)
-        return found.copy()
+        query = sql, tuple(parameters)
+        rows = self._answers.get(query)
+        if rows is None:
+            rows = self._asked(sql, parameters)
+            self._answers.keep(query, rows)
+        return rows.copy()
 
     def _asked(self, sql: str, parameters: Sequence[Any] = ()) -> list[Row]:
         with StorageErrors():
@@ -153,8 +168,8 @@ class SqliteDatabase:
         if inner := self._connection.in_transaction:
             begin, end, undo = "SAVEPOINT inner", "RELEASE inner", "ROLLBACK TO inner"
         else:
-            # IMMEDIATE: the command line and the running node write to one file; whoever begins to write has
-            # the lock.
+            # The CLI and the running node write to the same file. IMMEDIATE takes the write lock at the start
+            # of the transaction.
             begin, end, undo = "BEGIN IMMEDIATE", "COMMIT", "ROLLBACK"
         self._asked(begin)
         before, self._steady = self._steady, True
@@ -164,10 +179,10 @@ class SqliteDatabase:
             yield
             self._asked(end)
         except BaseException:
-            # What was read and concluded meanwhile may rest on what is taken back.
+            # Cached rows and checks may depend on writes that are now rolled back.
             self._changes += 1
             self._answers.clear()
-            # A full disk may have done so already.
+            # After a full disk, SQLite may already have rolled back.
             if self._connection.in_transaction:
                 self._connection.execute(undo)
                 if inner:
@@ -176,7 +191,7 @@ class SqliteDatabase:
         finally:
             self._steady = before
 
-    # Nobody else writes during a transaction.
+    # In SQLite every write transaction is exclusive.
     alone = transaction
 
     @contextmanager
@@ -191,7 +206,10 @@ class SqliteDatabase:
         return self._changes, self._seen()
 
     def _seen(self) -> int:
-        """How much others have written, as far as that counts now."""
+        """Return SQLite's `data_version`, and clear the query cache if another connection has committed.
+
+        While reads are cached, the version is read only once.
+        """
         if self._version is None or not self._steady:
             version = int(self._asked("PRAGMA data_version")[0][0])
             if version != self._answers.version:
@@ -201,7 +219,8 @@ class SqliteDatabase:
         return self._version
 
     def scrub(self) -> bool:
-        # secure_delete overwrites deleted bytes in the file; the write-ahead log still has the old pages.
+        # `secure_delete` overwrites deleted bytes in the main file, but the write-ahead log still has the old
+        # pages.
         busy, _, _ = self.rows("PRAGMA wal_checkpoint(TRUNCATE)")[0]
         return not busy
 
@@ -216,7 +235,7 @@ class SqliteDatabase:
         return True
 
     def hold(self) -> None:
-        """Nothing: the system keeps a file's lock for as long as the process lives."""
+        """Do nothing: the operating system keeps a file lock for as long as the process lives."""
 
     def close(self) -> None:
         self._connection.close()
@@ -232,20 +251,23 @@ def _sqlite(sql: str) -> str:
 
 @lru_cache(maxsize=512)
 def _written(sql: str) -> str:
-    """The table that a statement writes to, "" where that may be any."""
-    found = _WRITES.match(sql)
-    return found[1] if found else ""
+    """Return the table that a statement writes to, or "" if it may be any table."""
+    match = _WRITES.match(sql)
+    return match[1] if match else ""
 
 
 @lru_cache(maxsize=512)
 def _read(sql: str) -> frozenset[str]:
-    """The tables that a question is about."""
+    """Return the tables that a SELECT statement reads, or an empty set for any other statement."""
     return frozenset(_READS.findall(sql)) if sql.startswith("SELECT") else frozenset()
 
 
 class _Answers:
-    """What was read, while nothing has been written to the tables in which it stands: every step of a request
-    looks at the same rows. version: see SqliteDatabase."""
+    """A cache of query results, each valid until one of its tables is written to.
+
+    Every step of a request reads the same rows. `version` is the SQLite `data_version` for which the cache is
+    valid.
+    """
 
     _MOST = 256
 
@@ -254,22 +276,23 @@ class _Answers:
         self._found: dict[Hashable, list[Row]] = {}
         self._by_table: defaultdict[str, set[Hashable]] = defaultdict(set)
 
-    def get(self, question: Hashable) -> list[Row] | None:
-        return self._found.get(question)
+    def get(self, query: Hashable) -> list[Row] | None:
+        return self._found.get(query)
 
-    def keep(self, question: tuple[str, Hashable], rows: list[Row]) -> None:
-        if tables := _read(question[0]):
+    def keep(self, query: tuple[str, Hashable], rows: list[Row]) -> None:
+        if tables := _read(query[0]):
             if len(self._found) >= self._MOST:
                 self.clear()
-            self._found[question] = rows
+            self._found[query] = rows
             for table in tables:
-                self._by_table[table].add(question)
+                self._by_table[table].add(query)
 
     def forget(self, table: str) -> None:
+        """Drop the results that were read from `table`, or all results if `table` is ""."""
         if not table:
             self.clear()
-        for question in self._by_table.pop(table, ()):
-            self._found.pop(question, None)
+        for query in self._by_table.pop(table, ()):
+            self._found.pop(query, None)
 
     def clear(self) -> None:
         self._found.clear()
@@ -277,16 +300,17 @@ class _Answers:
 
 
 class StorageErrors:
-    """N14: a full or failing disk is an error that the node reports, not one that ends it.
+    """A context manager that turns the error of a full or failing disk into NodeError storage_failed (N14).
 
-    No generator: that took as long as a short statement.
+    The node reports such an error and keeps running. This is a class because a generator-based context
+    manager took as long as a short statement.
     """
 
     def __init__(self, failure: type[Exception] = sqlite3.OperationalError) -> None:
         self._failure = failure
 
     def __enter__(self) -> None:
-        """Nothing: see __exit__."""
+        """Do nothing: `__exit__` translates the error."""
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         if isinstance(error, self._failure):
@@ -294,9 +318,9 @@ class StorageErrors:
 
 
 class PerThread:
-    """A Database for several threads: each has a connection of its own.
+    """A database for several threads, each of which gets its own connection.
 
-    connect: makes one; it is closed when its thread has ended.
+    `connect` opens a connection, which is closed when its thread has ended.
     """
 
     def __init__(self, connect: Callable[[], Database]) -> None:
@@ -329,7 +353,7 @@ class PerThread:
             yield
 
     def revision(self) -> object:
-        return None  # each connection counts by itself
+        return None  # Each connection has its own counter, so their values cannot be compared.
 
     def scrub(self) -> bool:
         return self._own().scrub()
@@ -341,25 +365,24 @@ class PerThread:
         self._own().hold()
 
     def close(self) -> None:
-        if (found := self._local.__dict__.pop("database", None)) is not None:
-            found.close()
+        if (database := self._local.__dict__.pop("database", None)) is not None:
+            database.close()
 
     def _own(self) -> Database:
-        found: Database | None = getattr(self._local, "database", None)
-        if found is None:
-            found = self._local.database = self._connect()
-        return found
+        database: Database | None = getattr(self._local, "database", None)
+        if database is None:
+            database = self._local.database = self._connect()
+        return database
 
 
 DATABASE_FILE = "node.sqlite3"
 
 
 def open_database(state_dir: Path, url: str = "", hold: Callable[[], None] | None = None) -> Database:
-    """The database at `url` (postgresql://...), or DIR/node.sqlite3 when there is none.
+    """Open the Postgres database at `url`, or DIR/node.sqlite3 if `url` is empty.
 
-    hold: of the connection that has the process's lock, where this is another one.
-
-    Raises NodeError state_not_private when others can enter the folder.
+    For an additional connection, `hold` is the `Database.hold` method of the connection that has the
+    process's lock. Raises NodeError state_not_private if other users can enter the folder.
     """
     private_folder(state_dir)
     if not url:
@@ -377,13 +400,16 @@ def open_database(state_dir: Path, url: str = "", hold: Callable[[], None] | Non
 
 
 def private_folder(folder: Path) -> None:
-    """Make `folder` with mode 700, or refuse one that others can enter."""
+    """Create `folder` with mode 700. Raises NodeError state_not_private if other users can enter it."""
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     if stat.S_IMODE(folder.stat().st_mode) & 0o077:
         raise NodeError("state_not_private", f"others can enter {folder}: chmod 700 it")
 
 
 def _make_private(path: Path) -> None:
+    """Create the database file with mode 600. Raises NodeError state_not_private if other users can access
+    it.
+    """
     # SQLite gives its -wal and -shm files the mode of the database.
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o600)
     try:

@@ -1,4 +1,4 @@
-"""Pairs of signed messages that cannot both be honest, kept for ever for people to show (R22)."""
+"""Evidence of misbehaviour, kept for ever: pairs of signed messages that cannot both be honest (R22)."""
 
 from dataclasses import dataclass, field
 
@@ -6,9 +6,10 @@ from signers.store.database import Database
 from signers.store.rows import insert, select
 from wire.envelope import Envelope
 
-# EQUIVOCATION: two messages of one sender for one slot. SPLIT_VIEW: messages of two participants who were
-# shown different things. FAULT: the second one breaks the protocol by itself; only kept here. SEEN: one
-# message as this node was shown it, twice; whoever was shown another in its slot has the other half.
+# The kinds of evidence. EQUIVOCATION is two different messages of one sender for the same round and
+# recipient. SPLIT_VIEW is messages of two participants who were shown different things. FAULT means that the
+# second message breaks the protocol by itself; it is not sent to the coordinator. SEEN is one message as this
+# node received it, stored twice; a participant who received a different one has the other half of the proof.
 EQUIVOCATION, SPLIT_VIEW, FAULT, SEEN = "equivocation", "split_view", "fault", "seen"
 _ORDER = "ORDER BY session_id, round, sender, kind"
 
@@ -17,7 +18,8 @@ _ORDER = "ORDER BY session_id, round, sender, kind"
 class EvidencePair:
     """Two encoded envelopes with valid signatures.
 
-    session_id: hex, of the ceremony in which they were seen; sender: index of the second one's author.
+    `session_id` (hex) names the ceremony in which they were seen, and `sender` is the index of the second
+    envelope's author.
     """
 
     session_id: str
@@ -29,13 +31,15 @@ class EvidencePair:
 
 
 class Evidence:
-    """The evidence of one node."""
+    """The `evidence` table."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def keep(self, session_id: str, kind: str, first: Envelope, second: Envelope) -> None:
-        """One pair for each kind, round and sender of a ceremony: more would prove no more."""
+        """Store a pair of envelopes. Only the first pair for each kind, round and sender is kept, as more
+        prove nothing new.
+        """
         pair = EvidencePair(session_id, kind, second.round, second.sender, first.encode(), second.encode())
         insert(self._database, "evidence", {**vars(pair), "delivered": int(kind == FAULT)}, once=True)
 

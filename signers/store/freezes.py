@@ -1,4 +1,4 @@
-"""Vaults that a holder has stopped (wire.freeze), as far as this node has heard."""
+"""The vault freezes (`wire/freeze.py`) that this node has received."""
 
 from signers.store.database import Database
 from signers.store.rows import put
@@ -7,13 +7,16 @@ from wire.freeze import Freeze
 
 
 class Freezes:
-    """The last word of each holder, also when it was lifted: shown again it must not stop the vault anew."""
+    """The `freezes` table: each holder's latest freeze of each vault.
+
+    A lifted freeze stays in the table, so that a replay of it cannot freeze the vault again.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def keep(self, freeze: Freeze) -> bool:
-        """True for a word that is later than all of this holder about the vault."""
+        """Store a freeze and return True, if it is newer than this holder's last freeze of the vault."""
         row = {
             "vault_id": freeze.vault_id,
             "node_id": freeze.card.node_id,
@@ -24,18 +27,20 @@ class Freezes:
         return put(self._database, "freezes", "vault_id, node_id", row, where="freezes.time < excluded.time")
 
     def standing(self, vault_id: str) -> list[Freeze]:
-        """Those that stop the vault now, the oldest first."""
+        """Return the freezes of the vault that have not been lifted, oldest first."""
         sql = "SELECT word FROM freezes WHERE vault_id = ? AND lifted = 0 ORDER BY time"
         return [
             Freeze.from_json(parse_json(row[0].encode())) for row in self._database.rows(sql, (vault_id,))
         ]
 
-    def lift(self, vault_id: str, asked_at: int) -> None:
-        """Holders have approved a policy that was asked for then, Unix milliseconds."""
+    def lift(self, vault_id: str, requested_at: int) -> None:
+        """Lift the freezes that are older than `requested_at`, the not-before time of a verified
+        PolicyChange.
+        """
         sql = "UPDATE freezes SET lifted = 1 WHERE vault_id = ? AND time < ?"
-        self._database.execute(sql, (vault_id, asked_at))
+        self._database.execute(sql, (vault_id, requested_at))
 
     def revision(self) -> str:
-        """Changes with each word and each lifting."""
+        """Return a value that changes whenever a freeze is added or lifted."""
         count, latest, lifted = self._database.rows("SELECT COUNT(*), MAX(time), SUM(lifted) FROM freezes")[0]
         return f"{count}/{latest}/{lifted}"

@@ -1,7 +1,8 @@
-"""What this node can prove of its vaults' past: requests that made shares, or changed policy or Main group.
+"""The past requests that this node can prove: those that created shares or changed the policy or Main group.
 
-A site that was restored from an old dump has lost some of them, and takes them back from here
-(signers.vault.handing_back). Each is kept with every vote and certificate that others verify it by.
+A coordinator that was restored from an old dump has lost some of them, and gets them back from here
+(`signers/vault/handing_back.py`). Each request is stored with all votes and certificates that others need to
+verify it.
 """
 
 from dataclasses import replace
@@ -11,18 +12,21 @@ from signers.store.database import Database
 from wire.canonical import canonical_bytes, parse_json
 from wire.intent import Intent
 
-# Of each vault, the newest: with a Refresh every day more than eight months.
+# The node keeps this many of each vault's newest requests, which is more than eight months of a daily
+# Refresh.
 MAX_KEPT = 256
 
 
 class History:
-    """The past requests of one node."""
+    """The `history` table."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def keep(self, documents: DecreeDocuments, *, proved: bool) -> None:
-        """Write down a request; proved: False for one that makes shares, until its certificate is here."""
+        """Store a request. `proved` is False for a request that creates shares, until its certificate has
+        arrived.
+        """
         intent = Intent.parse(documents.intent.encode())
         self._database.execute(
             """INSERT INTO history (digest, vault_id, request_id, documents, proved) VALUES (?, ?, ?, ?, ?)
@@ -36,12 +40,14 @@ class History:
         )
 
     def certified(self, digest: str, certificate: bytes) -> None:
-        """The request has made its shares; certificate: the encoded, verified final one."""
+        """Mark a request that has created its shares as proved, with its encoded and verified final
+        certificate.
+        """
         for documents in self.get([digest]):
             self.keep(replace(documents, certificate=certificate), proved=True)
 
     def digests(self) -> list[str]:
-        """Of what is proved, the latest request first."""
+        """Return the digests of the proved requests, newest first."""
         rows = self._database.rows(
             "SELECT digest FROM history WHERE proved = 1 ORDER BY request_id DESC, digest"
         )
@@ -52,16 +58,16 @@ class History:
         # LIKE only saves parsing the others: a description may contain the same word.
         sql = "SELECT digest, documents FROM history WHERE proved = 1 AND documents LIKE ?"
         texts = {row[0]: row[1] for type in types for row in self._database.rows(sql, (f"%{type}%",))}
-        found = (Intent.parse(_decode(text).intent.encode()) for text in texts.values())
-        return [intent for intent in found if intent.type in types]
+        intents = (Intent.parse(_decode(text).intent.encode()) for text in texts.values())
+        return [intent for intent in intents if intent.type in types]
 
     def get(self, digests: list[str]) -> list[DecreeDocuments]:
-        """In the order asked for; what is not here is left out."""
-        found = []
+        """Return the stored requests in the order of `digests`, and skip unknown digests."""
+        documents = []
         for digest in digests:
             rows = self._database.rows("SELECT documents FROM history WHERE digest = ?", (digest,))
-            found += [_decode(text) for (text,) in rows]
-        return found
+            documents += [_decode(text) for (text,) in rows]
+        return documents
 
 
 def _encode(documents: DecreeDocuments) -> str:

@@ -1,4 +1,4 @@
-"""The node's identity: keys made here that never leave, and the card that describes their holder (R4, R7)."""
+"""The node's identity keys, generated on the node, with its holder card and fingerprint (R4, R7)."""
 
 from dataclasses import dataclass
 from io import StringIO
@@ -38,27 +38,28 @@ class Identity:
         return cls(SigningKey.generate().encode() + PrivateKey.generate().encode())
 
     def sign(self, message: bytes) -> bytes:
-        """Ed25519 signature, 64 bytes."""
+        """Return the 64-byte Ed25519 signature of a message."""
         return self._signing_key.sign(message).signature
 
     def unseal(self, sealed: bytes, context: bytes) -> bytes:
-        """Decrypt what mpc.sealing.seal made for this node. Raises DecryptionFailed."""
+        """Decrypt a message that `mpc.sealing.seal` encrypted for this node. Raises DecryptionFailed."""
         return sealing.unseal(sealed, self._encryption_key.encode(), context)
 
     def secret(self) -> bytes:
-        """Both private keys, 64 bytes, to be sealed at once."""
+        """Return both private keys as 64 bytes. The caller must encrypt them at once."""
         return self._signing_key.encode() + self._encryption_key.encode()
 
     def sealed(self, data_key: DataKey) -> bytes:
+        """Return both private keys, encrypted under the data key."""
         return data_key.seal(_place(self.node_id), self.secret())
 
     @classmethod
     def open(cls, data_key: DataKey, own_id: str, sealed: bytes) -> "Identity":
-        """The identity `own_id` from its sealed form. Raises NodeError (see DataKey.open)."""
+        """Decrypt the stored identity of the node `own_id`. Raises NodeError as `DataKey.open` does."""
         return cls(data_key.open(_place(own_id), sealed))
 
     def card(self, kind: str, version: int = 1) -> HolderCard:
-        """The signed holder card; kind: api or service (R1, R7)."""
+        """Return a signed holder card without passkeys. `kind` is "api" or "service" (R1, R7)."""
         unsigned = HolderCard(self.signing_key, self.encryption_key, kind, version, "node", b"")
         return HolderCard(
             self.signing_key, self.encryption_key, kind, version, "node", self.sign(unsigned.signed_bytes())
@@ -67,7 +68,10 @@ class Identity:
 
 @dataclass(frozen=True)
 class Fingerprint:
-    """What two operators compare over the telephone (R4): node id, 32 bytes in hex, 12 words (128 bits)."""
+    """A node's fingerprint, which two operators compare by telephone (R4).
+
+    It has three forms: the node id, 32 bytes in hex, and 12 words that encode 128 bits.
+    """
 
     node_id: str
     hex: str
@@ -82,18 +86,19 @@ class Fingerprint:
         )
 
     def lines(self) -> str:
+        """Return the three forms on three labelled lines, for a terminal."""
         grouped = " ".join(self.hex[at : at + 4] for at in range(0, len(self.hex), 4))
         return f"node id      {self.node_id}\nfingerprint  {grouped}\nwords        {self.words}"
 
     def qr(self) -> str:
-        """A QR code of the node id in terminal characters."""
+        """Return a QR code of the node id, drawn with terminal characters."""
         out = StringIO()
         segno.make(self.node_id, error="m").terminal(out=out, compact=True)
         return out.getvalue()
 
 
 def check_node_id(text: str) -> None:
-    """Raise NodeError bad_node_id for what cannot be a node id (R4)."""
+    """Raise NodeError bad_node_id if the text is not a well-formed node id (R4)."""
     try:
         size = len(b58decode(text.removeprefix(NODE_ID_PREFIX))) if text.startswith(NODE_ID_PREFIX) else 0
     except EncodingError:

@@ -1,5 +1,4 @@
-"""Words of holders' nodes that their operators have pinned others (wire.introduction): this node's own, and
-those that it has heard."""
+"""Stored introductions (`wire/introduction.py`): signed statements that a holder has pinned another node."""
 
 from signers.store.database import Database, Row
 from signers.store.rows import insert
@@ -8,19 +7,24 @@ from wire.introduction import Introduction
 
 
 class Introductions:
-    """By request. Whose word counts is judged each time (signers.checks.introduced)."""
+    """The `introductions` table, with this node's own introductions and those that it has received.
+
+    `signers/checks/introduced.py` decides on every check which of them count.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database
         self._kept = 0
 
-    def keep(self, word: Introduction, *, delivered: bool = True) -> bool:
-        """True for a new one; delivered: whether the coordinator has it."""
+    def keep(self, introduction: Introduction, *, delivered: bool = True) -> bool:
+        """Store an introduction, and return whether it is new. `delivered` says whether the coordinator has
+        it.
+        """
         row = {
-            "digest": word.digest.hex(),
-            "node_id": word.node_id,
-            "introducer": word.introducer,
-            "word": canonical_bytes(word.to_json()).decode(),
+            "digest": introduction.digest.hex(),
+            "node_id": introduction.node_id,
+            "introducer": introduction.introducer,
+            "word": canonical_bytes(introduction.to_json()).decode(),
             "delivered": int(delivered),
         }
         new = insert(self._database, "introductions", row, once=True)
@@ -28,29 +32,29 @@ class Introductions:
         return new
 
     def of(self, digest: str) -> list[Introduction]:
-        """Those for a request."""
+        """Return the introductions for a request."""
         sql = "SELECT word FROM introductions WHERE digest = ? ORDER BY node_id, introducer"
         return [_word(row) for row in self._database.rows(sql, (digest,))]
 
     def all(self) -> dict[str, list[str]]:
-        """Node id -> who has introduced it, ever."""
+        """Return, for each introduced node id, the ids of all holders who have introduced it."""
         sql = "SELECT DISTINCT node_id, introducer FROM introductions ORDER BY node_id, introducer"
-        found: dict[str, list[str]] = {}
+        introducers: dict[str, list[str]] = {}
         for node_id, introducer in self._database.rows(sql):
-            found.setdefault(node_id, []).append(introducer)
-        return found
+            introducers.setdefault(node_id, []).append(introducer)
+        return introducers
 
     def deliver_again(self, own_id: str) -> None:
-        """The coordinator may have lost what this node said."""
+        """Mark this node's own introductions as undelivered, because the coordinator may have lost them."""
         self._database.execute("UPDATE introductions SET delivered = 0 WHERE introducer = ?", (own_id,))
 
     def forget(self, digest: str) -> None:
-        """The request has ended. What was said for one that this node had no part in goes with it."""
+        """Delete the introductions for a closed request, unless the request itself is still stored."""
         sql = "DELETE FROM introductions WHERE digest = ? AND digest NOT IN (SELECT digest FROM requests)"
         self._database.execute(sql, (digest,))
 
     def revision(self) -> int:
-        """Changes with each new one, in the process that keeps it."""
+        """Return a value that changes whenever this process stores a new introduction."""
         return self._kept
 
 

@@ -1,4 +1,4 @@
-"""What was concluded from the store, kept while nothing there has changed on which it rests."""
+"""A cache of values derived from the store. It is cleared whenever the database's revision changes."""
 
 from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
@@ -9,7 +9,7 @@ T = TypeVar("T")
 
 
 class Kept(Generic[T]):
-    """Conclusions by what they were drawn from. limit: how many."""
+    """A cache of at most `limit` values that stay valid until `Database.revision` changes."""
 
     def __init__(self, database: Database, limit: int = 64) -> None:
         self._database = database
@@ -17,18 +17,20 @@ class Kept(Generic[T]):
         self._revision: object = None
         self._values: dict[Hashable, T] = {}
 
-    def get(self, key: Hashable, conclude: Callable[[], T]) -> T:
-        """What `conclude` returns; what it raises is not kept."""
+    def get(self, key: Hashable, compute: Callable[[], T]) -> T:
+        """Return the cached value for `key`, or call `compute` and cache its result. Exceptions are not
+        cached.
+        """
         revision = self._database.revision()
         if revision is None:
-            return conclude()
+            return compute()
         if revision != self._revision:
             self._values.clear()
             self._revision = revision
         if key in self._values:
             return self._values[key]
-        value = conclude()
-        # Not where it has written itself, or somebody else beside it.
+        value = compute()
+        # The value is not cached if `compute`, or another process at the same time, has written to the store.
         if self._database.revision() == revision:
             if len(self._values) >= self._limit:
                 self._values.clear()

@@ -1,7 +1,7 @@
-"""The node's key from the program that keeps it: systemd-creds with a TPM, a cloud's KMS, OpenBao.
+"""The key command, which fetches the node's key from systemd-creds with a TPM, a cloud KMS or OpenBao.
 
-The program is started without a shell, so that nothing in its arguments is expanded; who needs a pipe names
-one: `sh -c '... | base64 -d'`. It prints what a key file holds, and has neither input nor terminal.
+The command runs without a shell, so nothing in its arguments is expanded. For a pipe, name a shell: `sh -c
+'... | base64 -d'`. The command must print what a key file holds. It has no standard input and no terminal.
 """
 
 import os
@@ -15,15 +15,17 @@ import time
 from signers.errors import NodeError
 from signers.store.sealing import Secret, parse_key
 
-# A KMS on the other side of the world, with the log-in before it.
+# This is long enough to log in to a KMS on the other side of the world and fetch the key.
 PATIENCE_S = 30.0
 _MAX_OUTPUT = 4096
-# Keys and tokens, in hex or base64, that a program's complaint may quote.
+# This matches keys and tokens, in hex or base64, that the command's error output may quote.
 _SECRET = re.compile(r"[0-9A-Za-z+=]{32,}")
 
 
 def read_key(command: str) -> Secret:
-    """The key that `command` prints. Raises NodeError bad_key_command, key_command_failed, bad_key."""
+    """Run `command`, and return the key that it prints. Raises NodeError: bad_key_command,
+    key_command_failed, bad_key.
+    """
     try:
         arguments = shlex.split(command)
     except ValueError as error:
@@ -32,7 +34,8 @@ def read_key(command: str) -> Secret:
         raise NodeError("bad_key_command", "the key command is empty")
     name = os.path.basename(arguments[0])
     try:
-        # A session of its own: what it started ends with it, and it cannot wait for somebody at a terminal.
+        # In its own session the command can be killed together with its children, and cannot wait for input
+        # at a terminal.
         process = subprocess.Popen(
             arguments,
             stdin=subprocess.DEVNULL,
@@ -45,12 +48,12 @@ def read_key(command: str) -> Secret:
         raise NodeError("key_command_failed", f"{name} cannot be started: {reason}") from None
     with process:
         try:
-            output, complaint = _read(process, name)
+            output, errors = _read(process, name)
         except BaseException:
             os.killpg(process.pid, signal.SIGKILL)
             raise
     if process.returncode:
-        lines = complaint.decode("utf-8", errors="replace").split("\n")
+        lines = errors.decode("utf-8", errors="replace").split("\n")
         last = next((line.strip() for line in reversed(lines) if line.strip()), "it said nothing")
         raise NodeError(
             "key_command_failed", f"{name} ended with {process.returncode}: {_SECRET.sub('...', last)[:300]}"
@@ -61,13 +64,16 @@ def read_key(command: str) -> Secret:
 
 
 def _read(process: subprocess.Popen[bytes], name: str) -> tuple[bytes, bytes]:
-    """Output and the end of the complaints. Raises NodeError key_command_failed, bad_key."""
+    """Wait for the process to exit, and return its standard output and the end of its error output.
+
+    Raises NodeError: key_command_failed after the timeout, bad_key for too much output.
+    """
     deadline = time.monotonic() + PATIENCE_S
-    output, complaint = bytearray(), bytearray()
+    output, errors = bytearray(), bytearray()
     with selectors.DefaultSelector() as selector:
-        for stream, kept in ((process.stdout, output), (process.stderr, complaint)):
+        for stream, buffer in ((process.stdout, output), (process.stderr, errors)):
             if stream is not None:
-                selector.register(stream, selectors.EVENT_READ, kept)
+                selector.register(stream, selectors.EVENT_READ, buffer)
         while selector.get_map():
             ready = selector.select(max(0.0, deadline - time.monotonic()))
             if time.monotonic() > deadline:
@@ -77,11 +83,11 @@ def _read(process: subprocess.Popen[bytes], name: str) -> tuple[bytes, bytes]:
                     event.data.extend(data)
                 else:
                     selector.unregister(event.fileobj)
-            del complaint[:-_MAX_OUTPUT]
+            del errors[:-_MAX_OUTPUT]
             if len(output) > _MAX_OUTPUT:
                 raise NodeError("bad_key", f"{name} printed more than a key")
     try:
         process.wait(max(0.0, deadline - time.monotonic()))
     except subprocess.TimeoutExpired:
         raise NodeError("key_command_failed", f"{name} did not end within {PATIENCE_S:.0f} s") from None
-    return bytes(output), bytes(complaint)
+    return bytes(output), bytes(errors)

@@ -1,4 +1,7 @@
-"""Notifications that inform the holder and ask for no approval. They outlive the request that caused them."""
+"""The queue of notices: notifications that inform the holder and ask for no approval.
+
+A notice outlives the request that caused it.
+"""
 
 from dataclasses import dataclass
 
@@ -6,11 +9,11 @@ from signers.store.database import Database
 from signers.store.rows import insert, select
 from wire.intent import MAX_LIFETIME_MS
 
-# The kinds, by what causes a notice: something that holders signed, a valid request that replaces holders, a
+# The kinds of notice, by their cause: something that holders signed, a valid request that replaces holders, a
 # payment that a rule approved twice, and a request that this node refuses.
 EVENT, TAKEOVER, DUPLICATE, REFUSED = "event", "takeover", "duplicate", "refused"
-# The coordinator can cause all kinds but the first at will. Each has an hourly budget and a queue of its own,
-# so that a flood of one kind delays no other. The most urgent kind comes first.
+# The coordinator can cause all kinds but the first at will. Each kind has its own hourly budget and queue, so
+# that a flood of one kind delays no other. The most urgent kind comes first.
 _PER_HOUR = {EVENT: 20, TAKEOVER: 10, DUPLICATE: 2, REFUSED: 2}
 _MAX_KEPT = 200
 _HOUR_MS = 3600 * 1000
@@ -18,8 +21,11 @@ _HOUR_MS = 3600 * 1000
 
 @dataclass(frozen=True)
 class Notice:
-    """key: the kind, a space and the name of the event, which is sent once; the `letters` table tracks the
-    delivery by this key. time: when it was queued, in Unix milliseconds."""
+    """One queued notice.
+
+    `key` consists of the kind, a space and the name of the event. Each key is sent once, and the `letters`
+    table tracks the delivery by this key. `time` is when the notice was queued, in Unix milliseconds.
+    """
 
     key: str
     text: str
@@ -31,7 +37,7 @@ class Notice:
 
 
 class Notices:
-    """The queue of one node."""
+    """The `notices` table."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -53,7 +59,7 @@ class Notices:
         """Return the newest due notice of the most urgent kind that has budget left."""
         source = """notices WHERE time > ? AND NOT EXISTS (SELECT 1 FROM letters
             WHERE letters.digest = notices.key AND (sent_at > 0 OR due_at > ?)) ORDER BY time DESC"""
-        # A holder who sets up a channel later is not told of requests that have long expired.
+        # A holder who sets up a channel later is not notified of requests that have long expired.
         unsent = select(self._database, Notice, source, now - MAX_LIFETIME_MS, now)
         for kind, budget in _PER_HOUR.items():
             notice = next((each for each in unsent if each.kind == kind), None)

@@ -1,4 +1,4 @@
-"""What a share set is worth: the keys that the node vouches for from its own store (R3)."""
+"""The keys of which this node holds certified shares, read from its own store (R3)."""
 
 from dataclasses import dataclass
 
@@ -13,8 +13,10 @@ from wire.intent import ExpectedKey
 
 @dataclass(frozen=True)
 class RootKey:
-    """A root key from this node's own store (R3). public_key and chain_code in hex; xpub: root extended
-    public key."""
+    """A root key from a verified certificate (R3).
+
+    `public_key` and `chain_code` are in hex, and `xpub` is the root extended public key.
+    """
 
     curve: str
     xpub: str
@@ -24,7 +26,10 @@ class RootKey:
 
 @dataclass(frozen=True)
 class HeldKey:
-    """A key of which this node holds a certified share. index: the node's; certificate_hash: hex."""
+    """A key of which this node holds a certified share.
+
+    `index` is this node's position in the share set, and `certificate_hash` is in hex.
+    """
 
     vault_id: str
     group_id: str
@@ -38,7 +43,7 @@ class HeldKey:
 
 
 def root_keys(certificate: Certificate) -> tuple[RootKey, ...]:
-    """The root key of each curve, from a verified certificate."""
+    """Return the root key of each curve in a verified certificate."""
     xpubs = certificate.statement.root_extended_public_keys()
     return tuple(
         RootKey(result.curve, xpubs[result.curve], result.root_key.hex(), result.chain_code.hex())
@@ -47,14 +52,14 @@ def root_keys(certificate: Certificate) -> tuple[RootKey, ...]:
 
 
 def expected_keys(statement: Statement) -> tuple[ExpectedKey, ...]:
-    """The root keys as intents and anchors name them."""
+    """Return the root keys of a certificate's statement in the form that intents and trust anchors use."""
     return tuple(ExpectedKey(result.curve, result.root_key, result.chain_code) for result in statement.curves)
 
 
 def open_share(record: ShareRecord, node_id: str, data_key: DataKey) -> KeyShare:
-    """A share of a certified set, checked against its certificate.
+    """Decrypt the share of a certified set, and check it against the set's certificate.
 
-    Raises NodeError (see DataKey.open; bad_share_set when they do not fit).
+    Raises NodeError as `DataKey.open` does, or bad_share_set if they do not match.
     """
     encoded = data_key.open(share_place(record, node_id), record.sealed)
     try:
@@ -69,9 +74,9 @@ def open_share(record: ShareRecord, node_id: str, data_key: DataKey) -> KeyShare
 
 
 def held_key(record: ShareRecord, node_id: str, data_key: DataKey) -> HeldKey:
-    """Open a final share and check certificate and share against each other.
+    """Decrypt and verify a certified share, and return the public facts about its key.
 
-    Raises NodeError (see open_share).
+    Raises NodeError as `open_share` does.
     """
     share = open_share(record, node_id, data_key)
     certificate = Certificate.parse(record.certificate)

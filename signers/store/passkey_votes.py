@@ -1,4 +1,4 @@
-"""Passkey votes that this node keeps: any holder's rejections and withdrawals, all of its own (R13)."""
+"""Stored passkey votes: all of this node's holder, and other holders' rejections and withdrawals (R13)."""
 
 from dataclasses import dataclass
 
@@ -12,22 +12,22 @@ from wire.passkey import PasskeyApproval
 
 @dataclass(frozen=True)
 class KeptVote:
-    """A passkey vote; code: why this node refuses it, "" for a good one."""
+    """A stored passkey vote. `code` says why this node refuses it, and is "" for an accepted vote."""
 
     vote: PasskeyApproval
     code: str
 
 
 class PasskeyVotes:
-    """The passkey votes of one node, and the counters of its own passkeys."""
+    """The tables of passkey votes, and of the signature counters of this holder's passkeys."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def keep(self, vote: PasskeyApproval, code: str = "") -> bool:
-        """Keep a vote; a stronger one takes a weaker one's place (R13), a good one a refused one's.
+        """Store a vote, and return whether anything changed. `code` is the reason if the vote is refused.
 
-        True when something changed.
+        A stronger decision replaces a weaker one (R13), and an accepted vote replaces a refused one.
         """
         digest, text = vote.digest.hex(), canonical_bytes(vote.to_json()).decode()
         weaker = [name for name in DECISIONS if STRENGTH[name] < STRENGTH[vote.decision]]
@@ -49,22 +49,22 @@ class PasskeyVotes:
         )
 
     def forget_refused(self, digest: str) -> None:
-        """The request is over: what never counted is kept no longer, lest it fill the disk."""
+        """Delete the refused votes on a closed request, so that they cannot fill the disk."""
         self._database.execute("DELETE FROM passkey_votes WHERE digest = ? AND code <> ''", (digest,))
 
     def good(self, digest: str) -> list[PasskeyApproval]:
-        """The good votes about a request."""
+        """Return the accepted votes on a request."""
         sql = "SELECT vote FROM passkey_votes WHERE digest = ? AND code = '' ORDER BY node_id"
         return [_vote(row[0]) for row in self._database.rows(sql, (digest,))]
 
     def of(self, digest: str, node_id: str) -> KeptVote | None:
-        """The holder's vote about a request, refused ones too."""
+        """Return one holder's vote on a request, accepted or refused, or None."""
         sql = "SELECT vote, code FROM passkey_votes WHERE digest = ? AND node_id = ?"
         rows = self._database.rows(sql, (digest, node_id))
         return KeptVote(_vote(rows[0][0]), rows[0][1]) if rows else None
 
     def open_of(self, node_id: str) -> list[KeptVote]:
-        """The holder's votes about open requests, refused ones too."""
+        """Return one holder's votes on all open requests, accepted or refused."""
         rows = self._database.rows(
             f"SELECT vote, code FROM passkey_votes WHERE node_id = ? AND {IS_OPEN} ORDER BY digest",  # noqa: S608
             (node_id,),
@@ -72,9 +72,9 @@ class PasskeyVotes:
         return [KeptVote(_vote(vote), code) for vote, code in rows]
 
     def counter_fell(self, vote: PasskeyApproval, counter: int) -> bool:
-        """Note a counter; whether it is lower than a signature of earlier time had (R9).
+        """Record a passkey's signature counter, and return whether it is lower than in an earlier vote (R9).
 
-        An authenticator without a counter says 0 always.
+        A lower counter suggests a cloned passkey. An authenticator without a counter always reports 0.
         """
         credential_id = vote.credential_id.hex()
         sql = "SELECT counter, time FROM passkey_counters WHERE credential_id = ?"

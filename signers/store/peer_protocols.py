@@ -1,4 +1,4 @@
-"""The signing protocols that this node has seen other nodes run, by their signed messages."""
+"""The signing protocols that this node has seen other nodes run, in their signed messages."""
 
 from collections.abc import Iterable
 
@@ -7,7 +7,7 @@ from signers.store.rows import insert
 
 
 class PeerProtocols:
-    """The record of one node. It protects against a downgrade to an older protocol."""
+    """The `peer_protocols` table, which protects against a downgrade to an older protocol."""
 
     def __init__(self, database: Database) -> None:
         self._database = database

@@ -14,10 +14,11 @@ from wire.intent import POLICY_CHANGE, Intent
 
 @dataclass(frozen=True)
 class PendingChange:
-    """One approved change.
+    """One governance change that this node has approved.
 
-    digest: hex; outcome: the same for all requests that have the same effect; intent, new_policy: canonical
-    JSON, the latter empty for a role change; main_group_id: the Main group at the time of the approval.
+    `digest` is in hex. `outcome` is equal for all requests that have the same effect. `intent` and
+    `new_policy` are canonical JSON; `new_policy` is empty for a role change. `main_group_id` is the Main
+    group at the time of the approval.
     """
 
     digest: str
@@ -34,7 +35,7 @@ class PendingChange:
 
 
 class PendingChanges:
-    """The pending changes of one node."""
+    """The `pending_changes` table."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -70,7 +71,7 @@ class PendingChanges:
         self._database.execute(sql, (intent.vault_id, _outcome(intent)))
 
     def lift(self, digest: str) -> None:
-        """End a restriction because the holder has said so on the node."""
+        """End a restriction at the request of the node's holder."""
         self._database.execute("DELETE FROM pending_changes WHERE digest = ?", (digest,))
 
     def revision(self) -> str:
@@ -80,6 +81,7 @@ class PendingChanges:
 
 
 def _outcome(intent: Intent) -> str:
+    """Return a text that is equal for all governance changes with the same effect."""
     if intent.type == POLICY_CHANGE:
         return f"policy {intent.new_policy_hash.hex()}"
     return f"main {intent.target.group_id} {intent.original_main}"

@@ -1,6 +1,6 @@
-"""Pins: the peers that this node's operator has checked (R5). Nothing else makes one.
+"""Pins: the peers whose fingerprints this node's operator has compared (R5). Only the operator creates a pin.
 
-One that was taken back is remembered, for others may still introduce the node.
+The node remembers a removed pin, because other holders could still introduce that node.
 """
 
 from dataclasses import dataclass
@@ -13,17 +13,20 @@ from signers.store.sealing import DataKey
 from wire.identity import KINDS, HolderCard
 from wire.record import Id, OptionalHash, Record, Time, text
 
-# What an operator wrote.
+# This is the type of free text that an operator has written.
 Words = Annotated[str, text(max_length=1 << 16, empty=True)]
 
-# By the kind of a node, for people (R1).
+# These are the labels for the kinds of node (R1).
 RUN_BY = {"api": "run by its holder", "service": "run by the service"}
 
 
 @dataclass(frozen=True)
 class Pin(Record):
-    """A checked peer. keys: 32 bytes each, or empty when only the id was pinned (it commits to both, R4);
-    kind: api or service, as the operator knows it (R1); pinned_at: Unix milliseconds."""
+    """A peer whose fingerprint the operator has compared.
+
+    The keys have 32 bytes each, or are empty if only the node id was pinned, which commits to both keys (R4).
+    `kind` is "api" or "service", as the operator knows it (R1). `pinned_at` is in Unix milliseconds.
+    """
 
     node_id: Id
     signing_key: OptionalHash
@@ -35,59 +38,63 @@ class Pin(Record):
     pinned_at: Time
 
     def matches(self, card: HolderCard) -> bool:
-        """Whether the card is of this very node, with these very keys."""
+        """Return whether the card has the pinned node id, keys and kind."""
         if self.signing_key and (card.signing_key, card.encryption_key) != (
             self.signing_key,
             self.encryption_key,
         ):
             return False
-        # The id does not commit to the kind, and the service could sign a card that calls its signer
-        # somebody else's: R1 counts what was pinned.
+        # The node id does not commit to the kind, so the service could sign a card that presents its signer
+        # as a holder's own node. R1 is therefore checked with the pinned kind.
         return card.node_id == self.node_id and card.kind == self.kind
 
     def mac(self, data_key: DataKey) -> bytes:
-        # Whoever can only write to the database (a service signer's may be a shared server) cannot make a
-        # pin.
+        """Return the MAC that authenticates this pin in the database."""
+        # The MAC keeps an attacker who can only write to the database from forging a pin. A service signer's
+        # database may be a shared server.
         texts = (self.node_id, self.kind, self.label, self.checked_how, self.pinned_by, str(self.pinned_at))
         fields = (self.signing_key, self.encryption_key, *(text.encode() for text in texts))
         return data_key.mac("quorate/pin/v1", *fields)
 
 
 _COLUMNS = columns(Pin)
-# In the table of nodes that get no share: in no vault, whatever others say. Backups of every version have it.
+# An unpinned node is stored in the `revoked` table with this vault id, which means all vaults. Backups of
+# every version include that table.
 _UNPINNED = ""
 
 
 class Pins:
-    """The pins of one node."""
+    """The `pins` table."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def add(self, pin: Pin, data_key: DataKey) -> None:
-        """Write a pin; the same node may be pinned again (a new label or check)."""
+        """Store a pin. Pinning a node again replaces its label and notes, and undoes an earlier removal."""
         sql = "DELETE FROM revoked WHERE vault_id = ? AND node_id = ?"
         with self._database.transaction():
             put(self._database, "pins", "node_id", {**vars(pin), "mac": pin.mac(data_key)})
             self._database.execute(sql, (_UNPINNED, pin.node_id))
 
     def remove(self, node_id: str) -> None:
-        """Requests that would give the node a share are refused from now on, whoever introduces it."""
+        """Remove a pin. Requests that would give the node a share are then refused, even if others introduce
+        it.
+        """
         with self._database.transaction():
             self._database.execute("DELETE FROM pins WHERE node_id = ?", (node_id,))
             insert(self._database, "revoked", {"vault_id": _UNPINNED, "node_id": node_id}, once=True)
 
     def removed(self) -> frozenset[str]:
-        """Node ids of those whom the operator trusts no longer."""
+        """Return the ids of the nodes that the operator has unpinned."""
         rows = self._database.rows("SELECT node_id FROM revoked WHERE vault_id = ?", (_UNPINNED,))
         return frozenset(row[0] for row in rows)
 
     def all(self) -> list[Pin]:
-        """All pins as written; not authenticated, for display only."""
+        """Return all pins without verifying their MACs. Use them for display only."""
         return select(self._database, Pin, "pins ORDER BY pinned_at, node_id")
 
     def get(self, node_id: str, data_key: DataKey) -> Pin | None:
-        """The pin of a node, authenticated. Raises Refusal pin_tampered."""
+        """Return the pin of a node after verifying its MAC, or None. Raises Refusal pin_tampered."""
         rows = self._database.rows(f"SELECT {_COLUMNS}, mac FROM pins WHERE node_id = ?", (node_id,))  # noqa: S608
         if not rows:
             return None
@@ -100,7 +107,7 @@ class Pins:
         return pin
 
     def revision(self) -> str:
-        """Changes when the pins do."""
+        """Return a value that changes whenever a pin is added or removed."""
         removed = "SELECT COUNT(*) FROM revoked WHERE vault_id = ?"
         sql = f"SELECT COUNT(*), MAX(pinned_at), ({removed}) FROM pins"  # noqa: S608
         return "/".join(map(str, self._database.rows(sql, (_UNPINNED,))[0]))

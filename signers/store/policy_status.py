@@ -10,14 +10,18 @@ from wire.policy_statement import PolicyStatement
 
 @dataclass(frozen=True)
 class PolicyStatus:
-    """gaps: why a signing quorum could still avoid the stated policy (signers.checks.enforcement)."""
+    """This node's last policy statement for a vault.
+
+    `gaps` lists the reasons why a signing quorum could still avoid the stated policy
+    (`signers/checks/enforcement.py`).
+    """
 
     statement: PolicyStatement
     gaps: tuple[str, ...]
 
 
 class PolicyStatuses:
-    """The statuses of one node."""
+    """The `policy_status` table."""
 
     def __init__(self, database: Database) -> None:
         self._database = database

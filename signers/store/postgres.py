@@ -1,4 +1,4 @@
-"""The store of a node on Postgres: the service's signers, and whoever wants it (`--database`)."""
+"""The node's database on Postgres, for service signers and for nodes that are started with `--database`."""
 
 import contextlib
 import re
@@ -16,16 +16,17 @@ from psycopg.conninfo import conninfo_to_dict
 from signers.errors import NodeError
 from signers.store.database import API, NODE, Row, StorageErrors, TakenOver
 
-# The same numbers for all nodes on a Postgres server: each service signer has a database of its own.
+# All nodes on a Postgres server can use the same lock numbers, because each node has its own database.
 _ADVISORY_LOCKS = {NODE: 0x71756F72, API: 0x71756F73}
 _ALONE = 0x71756F74
 
 
 class PostgresDatabase:
-    """Postgres over one psycopg session in autocommit mode, which is opened again when it has broken.
+    """The node's database on one psycopg connection in autocommit mode, which reconnects after it has broken.
 
-    connect: opens one; folder: the node's, on this machine; hold: asked after each opening, so that nothing
-    is done with a session that is newer than the process's lock. Raises NodeError database_unreachable.
+    `connect` opens a connection, and `folder` is the node's folder on this machine. `hold` is called after
+    each connect to confirm that the process still has its lock, so that a new connection is never used
+    without it. Raises NodeError database_unreachable.
     """
 
     def __init__(
@@ -39,7 +40,7 @@ class PostgresDatabase:
         self._hold = hold
         self._connection = self._open()
         self._locked: set[str] = set()
-        # Of the session that has the locks: its process at the server, and since when.
+        # These are the backend process id and start time of the session that holds the advisory locks.
         self._holder: tuple[int, datetime] | None = None
         self._holding = threading.Lock()
         self._depth = 0
@@ -65,7 +66,7 @@ class PostgresDatabase:
             try:
                 with session.transaction():
                     yield
-                # psycopg leaves the block without a word where the session had broken before.
+                # psycopg leaves the block without an error if the connection broke earlier.
                 if session.closed:
                     raise psycopg.OperationalError("its session broke during a transaction")
             finally:
@@ -78,18 +79,22 @@ class PostgresDatabase:
             yield
 
     def revision(self) -> object:
-        return None  # the server does not tell a session what others have written
+        return None  # Postgres does not tell a session whether others have written.
 
     @contextmanager
     def steady(self) -> Iterator[None]:
-        yield  # every question is asked anew
+        yield  # Nothing is cached: every query goes to the server.
 
     def scrub(self) -> bool:
-        # Deleted bytes go with the next vacuum and with the log's segments, which a client cannot hasten.
+        # Deleted bytes disappear with the next vacuum and when WAL segments are recycled. A client cannot
+        # speed that up.
         return True
 
     def lock(self, role: str = NODE) -> bool:
-        """Raises NodeError database_pooled where a session is not this process's own."""
+        """Take the advisory lock for `role`, or return False if another process has it.
+
+        Raises NodeError database_pooled if a connection pooler shares the session with other processes.
+        """
         with self._session():
             if not self._take(role):
                 return False
@@ -104,6 +109,9 @@ class PostgresDatabase:
         return True
 
     def hold(self) -> None:
+        """Run a query, so that a broken connection is reopened and its locks are taken again. Raises
+        TakenOver.
+        """
         with self._holding:
             self.rows("SELECT 1")
 
@@ -112,14 +120,16 @@ class PostgresDatabase:
 
     @contextmanager
     def _session(self) -> "Iterator[psycopg.Connection[Any]]":
+        """Yield the connection, after reopening it if it has broken outside a transaction."""
         with StorageErrors(psycopg.OperationalError):
-            # What a transaction has done so far is lost with its session: the rest of it must not be kept.
+            # A transaction's earlier writes are lost with its connection, so the rest must not be committed
+            # on a new one.
             if not self._depth and self._is_broken():
                 self._reopen()
             yield self._connection
 
     def _is_broken(self) -> bool:
-        """Whether the server has ended the session; one that was idle meanwhile has not noticed."""
+        """Return whether the server has closed the connection, which an idle client has not noticed yet."""
         if not self._connection.closed:
             poll = select.poll()
             poll.register(self._connection.fileno(), select.POLLIN)
@@ -129,6 +139,9 @@ class PostgresDatabase:
         return self._connection.closed
 
     def _reopen(self) -> None:
+        """Open a new connection and take the advisory locks again. Raises TakenOver if another process has
+        them.
+        """
         broken, self._connection = self._connection, self._open()
         try:
             if self._locked:
@@ -137,13 +150,13 @@ class PostgresDatabase:
                 raise TakenOver
             self._holder = self._session_id()
         except BaseException:
-            # Nothing is done with a session that has no lock.
+            # A connection without the locks must not be used.
             self._connection.close()
             self._connection = broken
             raise
 
     def _end_holder(self) -> None:
-        """End the session that had the locks: where only the network broke, the server still keeps it."""
+        """Terminate the session that had the locks. If only the network broke, the server still keeps it."""
         query = """SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity
             WHERE (pid, backend_start) = (%s, %s)"""
         with StorageErrors(psycopg.OperationalError):
@@ -178,11 +191,11 @@ class PostgresDatabase:
         return bool(row and row[0])
 
     def _is_shared(self) -> bool:
-        """Whether a pooler gives the session, and its lock, to the next who asks."""
+        """Return whether a connection pooler hands this session, with its locks, to other clients."""
         process = self._process(self._connection)
         if process == self._connection.info.backend_pid:
             return False
-        # Somebody answers for the server; in session mode everybody still has a process of his own there.
+        # A proxy is in front of the server. In session mode each client still has its own backend process.
         with self._open() as other:
             return self._process(other) == process
 
@@ -193,22 +206,24 @@ class PostgresDatabase:
 
 
 def open_postgres(url: str, folder: Path, hold: Callable[[], None] | None = None) -> PostgresDatabase:
-    """The database at `url`. hold: see PostgresDatabase.
+    """Connect to the database at `url`. `PostgresDatabase` explains `hold`.
 
-    Raises NodeError bad_database_url and database_unreachable.
+    Raises NodeError: bad_database_url, database_unreachable.
     """
     _check_address(url)
     return PostgresDatabase(lambda: psycopg.connect(url), folder, hold)
 
 
 def _check_address(url: str) -> None:
-    """libpq takes a part of an unquoted password for a host or a port, and prints it."""
+    """Refuse a URL with an unescaped password, which libpq would read as a host or port and print in an
+    error.
+    """
     try:
-        found = conninfo_to_dict(url)
+        parameters = conninfo_to_dict(url)
     except psycopg.ProgrammingError:
-        found = {"host": "@"}
-    places = f"{found.get('host', '')}{found.get('dbname', '')}"
-    if "@" in places or not re.fullmatch(r"[\d,]*", str(found.get("port", ""))):
+        parameters = {"host": "@"}
+    host_and_name = f"{parameters.get('host', '')}{parameters.get('dbname', '')}"
+    if "@" in host_and_name or not re.fullmatch(r"[\d,]*", str(parameters.get("port", ""))):
         raise NodeError(
             "bad_database_url",
             "the database's address cannot be read: in its user and password write % as %25, / as %2F, @ as "

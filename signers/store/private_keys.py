@@ -1,7 +1,7 @@
-"""Whole private keys that wait on this node: brought by its operator for an Import, or made to open an
-Export.
+"""Whole private keys that wait on this node: keys loaded for an Import, and keys that decrypt an Export.
 
-Never in a backup. A brought key is erased once its shares are certified, any other when the operator says so.
+They are never included in a backup. A key for an Import is erased once its shares are certified. Any other
+key is erased when the operator says so.
 """
 
 from dataclasses import dataclass, field, replace
@@ -17,7 +17,11 @@ IMPORT, EXPORT = "import", "export"
 
 @dataclass(frozen=True)
 class WaitingKey:
-    """name: hex, says what the key is for; purpose: IMPORT or EXPORT; made_at: Unix milliseconds."""
+    """An encrypted private key that waits for an Import or an Export.
+
+    `name` (hex) identifies what the key is for, `purpose` is `IMPORT` or `EXPORT`, and `made_at` is in Unix
+    milliseconds.
+    """
 
     name: str
     purpose: str
@@ -26,11 +30,11 @@ class WaitingKey:
     sealed: bytes = field(repr=False, default=b"")
 
     def seal(self, secret: bytes, node_id: str, data_key: DataKey) -> "WaitingKey":
-        """The same with its secret."""
+        """Return a copy of this record that contains `secret`, encrypted under the data key."""
         return replace(self, sealed=data_key.seal(self._place(node_id), secret))
 
     def open(self, node_id: str, data_key: DataKey) -> bytes:
-        """The secret. Raises NodeError (see DataKey.open)."""
+        """Decrypt and return the secret. Raises NodeError as `DataKey.open` does."""
         return data_key.open(self._place(node_id), self.sealed)
 
     def _place(self, node_id: str) -> Place:
@@ -38,13 +42,13 @@ class WaitingKey:
 
 
 class PrivateKeys:
-    """The private keys of one node."""
+    """The `private_keys` table."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def add(self, key: WaitingKey) -> None:
-        """Keep a key; the same one again changes nothing."""
+        """Store a key, unless one of that name is stored already."""
         insert(self._database, "private_keys", vars(key), once=True)
 
     def get(self, name: str) -> WaitingKey | None:
@@ -54,11 +58,13 @@ class PrivateKeys:
         return select(self._database, WaitingKey, "private_keys ORDER BY made_at, name")
 
     def erase(self, name: str) -> bool:
-        """Whether there was one. The caller has its bytes overwritten (Store.scrub_later)."""
+        """Delete a key, and return whether it existed. The caller must then call `Store.scrub_later`."""
         return self._database.execute("DELETE FROM private_keys WHERE name = ?", (name,)) == 1
 
 
 def import_name(vault_id: str, keys: tuple[ExpectedKey, ...]) -> str:
-    """The name of what an Import of these keys deals: it follows from the intent."""
+    """Return the name under which the private keys of an Import are stored. It can be computed from the
+    intent.
+    """
     fields = (part for key in keys for part in (key.curve.encode(), key.root_key, key.chain_code))
     return tagged_hash("quorate/import/v1", vault_id.encode(), *fields).hex()

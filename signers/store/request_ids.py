@@ -8,7 +8,7 @@ id that the holder has seen, nor start a request that it has reported as cancell
 from signers.store.database import Database
 from signers.store.rows import insert
 
-# The closing states after which a request may run after all. A Failed request can be retried, and with
+# A request that was closed in one of these states may still run. A Failed request can be retried, and with
 # AwaitingApproval the coordinator asks a node to forget a request that it will show again with more proofs.
 MAY_REOPEN = ("Failed", "AwaitingApproval")
 # A shorter prefix of a digest would match too many requests.
@@ -16,7 +16,7 @@ _MIN_PREFIX = 8
 
 
 class RequestIds:
-    """The request ids that one node has seen. Digests are in hex."""
+    """The `request_ids` table. All digests are in hex."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -53,7 +53,8 @@ class RequestIds:
         request matches the same text, the text must become ambiguous and never change its meaning.
         """
         text = "".join(text.split()).lower()
-        # `requests` also has the requests without an id of their own: unreadable ones and duplicates.
+        # `requests` also has the requests that are not bound to an id: malformed ones, and those that reuse
+        # an id.
         sql = """SELECT digest FROM request_ids WHERE request_id = ?
             UNION SELECT digest FROM requests WHERE request_id = ?
                 AND NOT EXISTS (SELECT 1 FROM request_ids WHERE request_id = ?)"""

@@ -1,4 +1,4 @@
-"""Requests that the coordinator showed, this node's verdicts, and the decisions it knows of."""
+"""The requests that the coordinator presented, this node's verdicts on them, and the holders' decisions."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -12,29 +12,36 @@ from wire.canonical import canonical_bytes, parse_json
 from wire.intent import Intent
 from wire.policy import VaultPolicy, policy_hash
 
-# Verdicts of this node: ask its operator, approve by rule, not take part, or only be told (R17).
+# This node's verdicts on a request: ask the operator, approve by rule, refuse, or only notify the holder
+# (R17).
 ASK, AUTO, REFUSED, NOTICE = "ask", "auto", "refused", "notice"
 OPEN = "open"
-# Of a row with the digest of a request. As a join SQLite would go through all such rows that there are.
+# This SQL condition selects the rows whose digest belongs to an open request. With a join, SQLite would scan
+# all rows of the other table.
 IS_OPEN = "digest IN (SELECT digest FROM requests WHERE state = 'open')"
 SUCCEEDED = "succeeded"
-# Where an own decision came from (R10, R13, R33); others come from the coordinator or from round 0.
+# The origins of a stored decision (R10, R13, R33). PEER marks a decision that came from the coordinator or
+# from round 0; the others mark this node's own.
 OPERATOR, RULE, PASSKEY, CODE, PEER = "operator", "rule", "passkey", "code", "peer"
-# A coordinator that shows more open requests than this is not answered for the rest.
+# If the coordinator presents more open requests than this, the node ignores the rest.
 MAX_OPEN_REQUESTS = 500
 MAX_KEPT_BYTES = 64 << 20
-# R13: a decision gives way to a stronger one only, and never comes back.
+# R13: only a stronger decision can replace a stored one, so a replaced decision never comes back.
 STRENGTH = {APPROVE: 0, WITHDRAW: 1, REJECT: 2}
 
 
 @dataclass(frozen=True)
 class RequestRecord:
-    """A request as this node knows it.
+    """A request as this node has stored it.
 
-    digest: hex; intent to new_policy: canonical JSON texts, "" where there is none; proofs: certificates and
-    decrees (Documents.proofs) while it is open; verdict: ASK, AUTO, NOTICE or REFUSED with code and message;
-    state: OPEN or what the coordinator says it ended as; attempt: the highest that the node entered; result:
-    "" or SUCCEEDED; received_at: when it was first shown, Unix milliseconds.
+    `digest` is in hex. The fields from `intent` to `new_policy` are canonical JSON texts, or "" if they do
+    not apply. `proofs` holds the certificates and governance changes (`Documents.proofs`) while the request
+    is open.
+
+    `verdict` is `ASK`, `AUTO`, `NOTICE`, or `REFUSED` with `code` and `message`. `state` is `OPEN`, or the
+    state in which the coordinator closed the request. `attempt` is the highest attempt that this node has
+    entered. `result` is "" or `SUCCEEDED`. `received_at` is when the request was first presented, in Unix
+    milliseconds.
     """
 
     digest: str
@@ -56,7 +63,7 @@ class RequestRecord:
     received_at: int = 0
 
     def documents(self) -> Documents:
-        """What the coordinator showed, without the decisions (these are kept on their own)."""
+        """Return the documents that the coordinator presented, without the decisions."""
         proofs = parse_json(self.proofs.encode(), max_bytes=MAX_KEPT_BYTES) if self.proofs else _NO_PROOFS
         texts = {name: getattr(self, name) for name in _TEXTS}
         return Documents.from_json({**texts, "decisions": [], **proofs}, "request")
@@ -67,17 +74,19 @@ _NO_PROOFS: dict[str, list[str]] = {"certificates": [], "decrees": []}
 
 
 class Requests:
-    """Requests and decisions of one node."""
+    """The `requests` and `decisions` tables."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
-        # No less than the text that the open requests take, while the database has this revision.
+        # This is an upper bound on the text size of all open requests. It is valid while the database has
+        # this revision.
         self._at_most = 0
         self._revision: object = None
 
     def save(self, record: RequestRecord) -> None:
-        """Write a new request, or a new verdict about a known one (which is then reported again if it
-        refuses)."""
+        """Store a new request, or a new verdict on a known one. A refusal is then reported to the coordinator
+        again.
+        """
         row = {**vars(record), "refusal_sent": 0}
         put(self._database, "requests", "digest", row, keep=("state", "attempt", "result"))
         self._at_most += sum(len(row[name]) for name in (*_TEXTS, "proofs"))
@@ -86,30 +95,30 @@ class Requests:
         return next(iter(select(self._database, RequestRecord, "requests WHERE digest = ?", digest)), None)
 
     def all(self, *, open_only: bool = True) -> list[RequestRecord]:
-        """Those that the coordinator has not closed, or every one."""
+        """Return the open requests, or all requests if `open_only` is false, oldest first."""
         if not open_only:
             return select(self._database, RequestRecord, "requests ORDER BY received_at, digest")
         source = "requests WHERE state = ? ORDER BY received_at, digest"
         return select(self._database, RequestRecord, source, OPEN)
 
     def policy(self, hash: bytes) -> VaultPolicy | None:
-        """A vault's policy by its hash, where a request has shown it."""
+        """Return the vault policy with this hash, if a stored request contains it, or else None."""
         rows = self._database.rows(
             """SELECT policy FROM requests WHERE policy <> '' UNION SELECT new_policy FROM requests
             WHERE new_policy <> ''"""
         )
-        found = (text.encode() for (text,) in rows)
-        return next((VaultPolicy.parse(text) for text in found if policy_hash(text) == hash), None)
+        texts = (text.encode() for (text,) in rows)
+        return next((VaultPolicy.parse(text) for text in texts if policy_hash(text) == hash), None)
 
     def any_refused(self, codes: Collection[str] = ()) -> bool:
-        """Whether an open request is refused; codes: for one of these reasons."""
+        """Return whether an open request is refused; if `codes` is given, with one of these codes."""
         rows = self._database.rows(
             "SELECT DISTINCT code FROM requests WHERE verdict = ? AND state = ?", (REFUSED, OPEN)
         )
         return any(not codes or code in codes for (code,) in rows)
 
     def refused_as(self, code: str) -> list[tuple[str, str]]:
-        """Digest and vault id of the open requests that are refused for this reason."""
+        """Return the digest and vault id of each open request that is refused with this code."""
         sql = "SELECT digest, vault_id FROM requests WHERE verdict = ? AND state = ? AND code = ?"
         return [(row[0], row[1]) for row in self._database.rows(sql, (REFUSED, OPEN, code))]
 
@@ -120,12 +129,14 @@ class Requests:
         return [row[0] for row in rows]
 
     def fewer_than(self, count: int, size: int) -> bool:
-        """Whether fewer requests are open than `count`, with less text than `size`."""
+        """Return whether fewer than `count` requests are open, and their texts are shorter than `size` in
+        total.
+        """
         if self._database.rows("SELECT COUNT(*) FROM requests WHERE state = ?", (OPEN,))[0][0] >= count:
             return False
         revision = self._database.revision()
         if revision is None or revision != self._revision or self._at_most >= size:
-            # Only then, for it reads all their text.
+            # This query reads all their texts, so it runs only if the upper bound is stale or too high.
             rows = self._database.rows(
                 """SELECT SUM(LENGTH(intent) + LENGTH(manifest) + LENGTH(source_manifest) + LENGTH(policy)
                 + LENGTH(new_policy) + LENGTH(proofs)) FROM requests WHERE state = ?""",
@@ -135,8 +146,12 @@ class Requests:
         return self._at_most < size
 
     def close(self, digest: str, state: str) -> None:
-        """Note how a request ended. One that this node had no part in is forgotten, decisions never are
-        (R13), nor what an old Main holder was told: it says which shares the outcome retires (R26)."""
+        """Record the state in which the coordinator closed a request, or delete it if this node had no part
+        in it.
+
+        Decisions are never deleted (R13). A request of which the holder was only notified is kept too,
+        because it says which shares its outcome retires (R26).
+        """
         self._database.execute(
             """DELETE FROM requests WHERE digest = ? AND attempt = 0 AND verdict <> ?
             AND NOT EXISTS (SELECT 1 FROM decisions WHERE decisions.digest = requests.digest)""",
@@ -146,7 +161,7 @@ class Requests:
             "UPDATE requests SET state = ?, proofs = '' WHERE digest = ? AND state = ?",
             (state, digest, OPEN),
         )
-        # A hostile coordinator must not fill the disk.
+        # The number of such requests is limited, so that a hostile coordinator cannot fill the disk.
         self._database.execute(
             """DELETE FROM requests WHERE verdict = ? AND state <> ? AND digest NOT IN (SELECT digest
             FROM requests WHERE verdict = ? ORDER BY received_at DESC LIMIT ?)""",
@@ -154,7 +169,9 @@ class Requests:
         )
 
     def refuse(self, digest: str, code: str, message: str) -> None:
-        """Change the verdict to a refusal, to be reported while the request is open (or open again)."""
+        """Change the verdict to a refusal, and reopen the request so that the refusal is reported to the
+        coordinator.
+        """
         self._database.execute(
             """UPDATE requests SET verdict = ?, code = ?, message = ?, refusal_sent = 0, state = ?
             WHERE digest = ?""",
@@ -163,7 +180,11 @@ class Requests:
         self._revision = None
 
     def enter_attempt(self, digest: str, attempt: int) -> bool:
-        """Raise the highest attempt; False if it does not rise (R20)."""
+        """Record that this node enters an attempt. Return False unless it is higher than all earlier ones
+        (R20).
+
+        It also returns False for a request that has succeeded.
+        """
         changed = self._database.execute(
             "UPDATE requests SET attempt = ? WHERE digest = ? AND attempt < ? AND result = ''",
             (attempt, digest, attempt),
@@ -176,18 +197,17 @@ class Requests:
         self._database.execute("UPDATE requests SET result = ? WHERE digest = ?", (result, digest))
 
     def open_again(self, digest: str) -> None:
-        """The coordinator shows a request as open that it had closed."""
+        """Mark a closed request as open, because the coordinator presents it again."""
         sql = "UPDATE requests SET state = ? WHERE digest = ? AND state <> ?"
         if self._database.execute(sql, (OPEN, digest, OPEN)):
             self._revision = None
 
-    # decisions
+    # Decisions
 
     def add_decision(self, approval: Approval, origin: str) -> bool:
-        """Keep a holder's decision. Rejecting and withdrawing take the place of approving (R13), never the
-        other way round.
+        """Store a holder's decision, and return whether anything changed.
 
-        True when something changed.
+        A rejection or withdrawal replaces an approval, but never the other way round (R13).
         """
         digest, text = approval.digest.hex(), canonical_bytes(approval.to_json()).decode()
         weaker = [name for name in DECISIONS if STRENGTH[name] < STRENGTH[approval.decision]]
@@ -215,7 +235,7 @@ class Requests:
         return [_approval(text) for (text,) in rows]
 
     def own_decision(self, digest: str, node_id: str) -> Approval | None:
-        """What this node's operator or rule decided."""
+        """Return the decision of this node's own holder or rule, or None. `node_id` is this node's id."""
         rows = self._database.rows(
             "SELECT approval FROM decisions WHERE digest = ? AND node_id = ? AND origin <> ?",
             (digest, node_id, PEER),
@@ -233,12 +253,14 @@ class Requests:
         return [intent for (text,) in rows if (intent := Intent.parse(text.encode())).type == type]
 
     def decided_by(self, digest: str, node_id: str) -> str:
-        """The origin of this node's own decision, "" while there is none."""
+        """Return the origin of this node's own decision, such as `OPERATOR` or `RULE`, or "" if there is
+        none.
+        """
         sql = "SELECT origin FROM decisions WHERE digest = ? AND node_id = ? AND origin <> ?"
         return next((str(origin) for (origin,) in self._database.rows(sql, (digest, node_id, PEER))), "")
 
     def take_over(self, digest: str, node_id: str, origin: str) -> None:
-        """Somebody else stands by what a rule decided."""
+        """Change the origin of a rule's approval to `origin`, because the holder has now confirmed it."""
         sql = "UPDATE decisions SET origin = ? WHERE digest = ? AND node_id = ? AND origin = ?"
         self._database.execute(sql, (origin, digest, node_id, RULE))
 
@@ -250,5 +272,5 @@ class Requests:
 
 @lru_cache(maxsize=256)
 def _approval(text: str) -> Approval:
-    """Kept, since every step of a request looks at what was decided."""
+    """Parse a stored decision. The result is cached, because every step of a request reads its decisions."""
     return Approval.from_json(parse_json(text.encode()))

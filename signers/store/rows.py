@@ -1,4 +1,4 @@
-"""Rows of a node's tables, read and written by the names of their columns."""
+"""Small SQL helpers that read and write the rows of a node's tables by column name."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import fields
@@ -14,21 +14,24 @@ _columns: dict[type[Any], str] = {}
 
 
 def columns(record: type[Any]) -> str:
-    """Those of a table that has one for each field of a record."""
+    """Return the field names of a dataclass as a list of SQL columns."""
     if record not in _columns:
         _columns[record] = ", ".join(each.name for each in fields(record))
     return _columns[record]
 
 
 def select(database: Database, record: type[T], source: str, *parameters: Any) -> list[T]:
-    """Rows as records; source: the table with what follows its name in SQL."""
-    # Tables and columns are named in the code, here and below.
+    """Run a SELECT, and return its rows as instances of the dataclass `record`.
+
+    `source` is the SQL after FROM: the table name with any further clauses.
+    """
+    # Here and below, names of tables and columns come from the code and never from input.
     sql = f"SELECT {columns(record)} FROM {source}"  # noqa: S608
     return [record(*row) for row in database.rows(sql, parameters)]
 
 
 def insert(database: Database, table: str, row: Mapping[str, Any], *, once: bool = False) -> bool:
-    """Add a row; once: unless there is such a row, and then it is False."""
+    """Insert a row. With `once`, a conflicting row is left as it is and the result is False."""
     return _insert(database, table, row, "ON CONFLICT DO NOTHING" if once else "") == 1
 
 
@@ -42,16 +45,18 @@ def put(
     where: str = "",
     parameters: Sequence[Any] = (),
 ) -> bool:
-    """Add a row, or change the one with the same `key`; False when it was to stay.
+    """Insert a row, or update the row with the same `key`. Return False if an existing row was left
+    unchanged.
 
-    key: columns, with commas; keep: columns that do not change then; where: it changes only if this is true,
-    with `parameters` for its question marks.
+    `key` is a comma-separated list of columns. An update leaves the columns in `keep` alone, and happens only
+    if the SQL condition `where` is true. `parameters` holds the values for that condition.
     """
     return _insert(database, table, row, _changing(tuple(row), key, tuple(keep), where), parameters) == 1
 
 
 @lru_cache(maxsize=128)
 def _changing(names: tuple[str, ...], key: str, keep: tuple[str, ...], where: str) -> str:
+    """Return the ON CONFLICT clause for `put`."""
     changes = (f"{name} = excluded.{name}" for name in names if name not in (*key.split(", "), *keep))
     return f"ON CONFLICT ({key}) DO UPDATE SET {', '.join(changes)}{' WHERE ' if where else ''}{where}"
 

@@ -1,8 +1,7 @@
-"""The tables of a node's database, and the numbered steps by which they came to be.
+"""The schema of a node's database, as a list of numbered migration steps.
 
-Whatever opens a database (store.py) first brings it forward. A step that was released is never changed: what
-the tables need next is another step at the end. All programs of a node share one database, so it has all
-tables, whichever of them run.
+`Store` migrates the database whenever it opens it. A released step is never changed: add a new step at the
+end instead. All programs of a node share one database, so it always has the tables of all of them.
 """
 
 from collections.abc import Sequence
@@ -15,15 +14,19 @@ from signers.store.database import Database
 
 @dataclass(frozen=True)
 class Step:
-    """since: the first release that has it; only_adds: programs that do not know it may go on using the
-    database, as after a way back, and while a node is brought forward under its own API."""
+    """One migration step. `since` is the first release that has it.
+
+    If `only_adds` is true, software that does not know the step may keep using the database. That allows a
+    downgrade, and an upgrade of the node while its API process still runs the old version.
+    """
 
     since: str
     statements: tuple[str, ...]
     only_adds: bool
 
 
-# IF NOT EXISTS: 0.1.0 wrote down no steps, and made the tables of each program when that first ran.
+# These use IF NOT EXISTS, because 0.1.0 recorded no steps and created each program's tables when that program
+# first ran.
 _RELEASED = (
     "CREATE TABLE IF NOT EXISTS settings (name TEXT PRIMARY KEY, value TEXT NOT NULL)",
     """CREATE TABLE IF NOT EXISTS identity (
@@ -37,7 +40,7 @@ _RELEASED = (
         node_id TEXT PRIMARY KEY, signing_key BLOB, encryption_key BLOB, kind TEXT NOT NULL,
         label TEXT NOT NULL, checked_how TEXT NOT NULL, pinned_by TEXT NOT NULL, pinned_at BIGINT NOT NULL,
         mac BLOB NOT NULL)""",
-    # attempt: the highest that this node entered; result: '' or the final one (R20).
+    # `attempt` is the highest attempt that this node has entered. `result` is '' or the final result (R20).
     """CREATE TABLE IF NOT EXISTS requests (
         digest TEXT PRIMARY KEY, request_id TEXT NOT NULL, vault_id TEXT NOT NULL, group_id TEXT NOT NULL,
         intent TEXT NOT NULL, manifest TEXT NOT NULL, source_manifest TEXT NOT NULL, policy TEXT NOT NULL,
@@ -45,24 +48,25 @@ _RELEASED = (
         message TEXT NOT NULL, refusal_sent BIGINT NOT NULL DEFAULT 0,
         state TEXT NOT NULL, attempt BIGINT NOT NULL DEFAULT 0, result TEXT NOT NULL DEFAULT '',
         received_at BIGINT NOT NULL)""",
-    # What a holder has taken back stays so (R13).
+    # A rejection or withdrawal is never undone (R13).
     """CREATE TABLE IF NOT EXISTS decisions (
         digest TEXT NOT NULL, node_id TEXT NOT NULL, decision TEXT NOT NULL, approval TEXT NOT NULL,
         origin TEXT NOT NULL, delivered BIGINT NOT NULL DEFAULT 0, PRIMARY KEY (digest, node_id))""",
-    # code: why this node refuses the vote, '' for a good one.
+    # `code` says why this node refuses the vote, and is '' for an accepted vote.
     """CREATE TABLE IF NOT EXISTS passkey_votes (
         digest TEXT NOT NULL, node_id TEXT NOT NULL, decision TEXT NOT NULL, vote TEXT NOT NULL,
         code TEXT NOT NULL, PRIMARY KEY (digest, node_id))""",
     """CREATE TABLE IF NOT EXISTS passkey_counters (
         credential_id TEXT PRIMARY KEY, counter BIGINT NOT NULL, time BIGINT NOT NULL)""",
-    # The newest card of each peer that this node has seen (R7).
+    # This holds the newest card of each peer that this node has seen (R7).
     """CREATE TABLE IF NOT EXISTS cards (
         node_id TEXT PRIMARY KEY, version BIGINT NOT NULL, card TEXT NOT NULL)""",
     """CREATE TABLE IF NOT EXISTS sessions (
         session_id TEXT PRIMARY KEY, digest TEXT NOT NULL, vault_id TEXT NOT NULL, attempt BIGINT NOT NULL,
         dealers TEXT NOT NULL, state TEXT NOT NULL, round BIGINT NOT NULL, sealed BLOB,
         started_at BIGINT NOT NULL, code TEXT NOT NULL, message TEXT NOT NULL, compute_us BIGINT NOT NULL)""",
-    # R24: one running share-changing ceremony per key, in this node too.
+    # R24: only one ceremony that changes shares runs per vault. The node enforces that as the coordinator
+    # does.
     "CREATE UNIQUE INDEX IF NOT EXISTS one_running_session ON sessions (vault_id) WHERE state = 'running'",
     """CREATE TABLE IF NOT EXISTS outgoing (
         session_id TEXT NOT NULL, type BIGINT NOT NULL, round BIGINT NOT NULL, recipient BIGINT NOT NULL,
@@ -71,20 +75,22 @@ _RELEASED = (
     """CREATE TABLE IF NOT EXISTS incoming (
         session_id TEXT NOT NULL, round BIGINT NOT NULL, sender BIGINT NOT NULL, envelope BLOB NOT NULL,
         PRIMARY KEY (session_id, round, sender))""",
-    # Two signed messages that cannot both be honest: kept for people to show (R22).
+    # This holds pairs of signed messages that cannot both be honest, as evidence for people (R22).
     """CREATE TABLE IF NOT EXISTS evidence (
         session_id TEXT NOT NULL, kind TEXT NOT NULL, round BIGINT NOT NULL, sender BIGINT NOT NULL,
         first BLOB NOT NULL, second BLOB NOT NULL, delivered BIGINT NOT NULL,
         PRIMARY KEY (session_id, kind, round, sender))""",
-    # Rows stay when the share is erased: what was prepared once is never prepared again (R26).
+    # A row stays when its share is erased, so that a set that was prepared once is never prepared again
+    # (R26).
     """CREATE TABLE IF NOT EXISTS share_sets (
         number SERIAL PRIMARY KEY, group_id TEXT NOT NULL, epoch BIGINT NOT NULL, digest TEXT NOT NULL,
         attempt BIGINT NOT NULL, session_id TEXT NOT NULL UNIQUE, base BLOB NOT NULL, state TEXT NOT NULL,
         vault_id TEXT NOT NULL, domain TEXT NOT NULL, role TEXT NOT NULL, sealed BLOB NOT NULL,
         certificate BLOB NOT NULL, erase_at BIGINT NOT NULL)""",
-    # What goes with a share for ECDSA: in no backup, and gone with the share (R30).
+    # This holds the pairwise ECDSA secrets of a share. They are in no backup, and are erased with the share
+    # (R30).
     """CREATE TABLE IF NOT EXISTS share_pairs (session_id TEXT PRIMARY KEY, sealed BLOB NOT NULL)""",
-    # With whom this node never signs again, by share set (signers.store.bans).
+    # This holds the peers with whom this node never signs again, for each share set (bans.py).
     """CREATE TABLE IF NOT EXISTS bans (
         certificate_hash BLOB NOT NULL, peer BIGINT NOT NULL, code TEXT NOT NULL, time BIGINT NOT NULL,
         PRIMARY KEY (certificate_hash, peer))""",
@@ -94,35 +100,39 @@ _RELEASED = (
     """CREATE TABLE IF NOT EXISTS quarantine (
         vault_id TEXT NOT NULL, role TEXT NOT NULL, epoch BIGINT NOT NULL, code TEXT NOT NULL,
         message TEXT NOT NULL, since BIGINT NOT NULL, PRIMARY KEY (vault_id, role))""",
-    # anchor: canonical JSON (wire.anchor).
+    # `anchor` is canonical JSON (wire.anchor).
     """CREATE TABLE IF NOT EXISTS anchors (
         vault_id TEXT PRIMARY KEY, anchor TEXT NOT NULL, checked_how TEXT NOT NULL, pinned_by TEXT NOT NULL,
         pinned_at BIGINT NOT NULL, mac BLOB NOT NULL)""",
-    # Verified back to the anchor. group_id: '' where this node has not seen the roster.
+    # This holds the certificates that were verified back to the anchor. `group_id` is '' if this node has not
+    # seen the roster.
     """CREATE TABLE IF NOT EXISTS certificates (
         hash BLOB PRIMARY KEY, vault_id TEXT NOT NULL, group_id TEXT NOT NULL, epoch BIGINT NOT NULL,
         certificate BLOB NOT NULL, mac BLOB NOT NULL)""",
-    # Node ids that others have taken the place of (R6); of vault '': whose pin was taken back (pins.py).
+    # This holds the ids of replaced nodes (R6). The vault id '' marks a node that the operator has unpinned
+    # (pins.py).
     """CREATE TABLE IF NOT EXISTS revoked (
         vault_id TEXT NOT NULL, node_id TEXT NOT NULL, PRIMARY KEY (vault_id, node_id))""",
-    # All sets of a group up to an epoch: nothing is made from them any more (R26).
+    # All share sets of the group up to this epoch are retired: no new set is dealt from them (R26).
     """CREATE TABLE IF NOT EXISTS retired (
         vault_id TEXT NOT NULL, group_id TEXT NOT NULL, epoch BIGINT NOT NULL,
         PRIMARY KEY (vault_id, group_id))""",
-    # Vaults whose whole private keys somebody has (R19).
+    # This holds the vaults whose whole private keys were exported (R19).
     "CREATE TABLE IF NOT EXISTS exported (vault_id TEXT PRIMARY KEY, time BIGINT NOT NULL)",
-    # Brought for an Import, or made to open an Export (private_keys.py).
+    # This holds keys that were loaded for an Import, or generated to decrypt an Export
+    # (`signers/store/private_keys.py`).
     """CREATE TABLE IF NOT EXISTS private_keys (
         name TEXT PRIMARY KEY, purpose TEXT NOT NULL, vault_id TEXT NOT NULL, made_at BIGINT NOT NULL,
         sealed BLOB NOT NULL)""",
-    # What this node signed about the coordinator's audit log; of each alarm the first (audit_watch.py).
+    # This holds the node's countersignatures of the coordinator's audit log, and the first alarm of each kind
+    # (audit_watch.py).
     """CREATE TABLE IF NOT EXISTS audit_words (
         verdict TEXT NOT NULL, sequence BIGINT NOT NULL, word TEXT NOT NULL,
         delivered BIGINT NOT NULL DEFAULT 0, PRIMARY KEY (verdict, sequence))""",
     """CREATE TABLE IF NOT EXISTS log (
         id SERIAL PRIMARY KEY, time BIGINT NOT NULL, code TEXT NOT NULL, message TEXT NOT NULL)""",
-    # Keys of other authority domains than the vaults' (signers.local).
-    # source: the key that this one is made from; room: where its ceremony runs, '' once it is over.
+    # This holds the keys of authority domains other than vaults (signers.local). `source` is the key from
+    # which this one is derived. `room` is where its ceremony runs, and is '' once that has ended.
     """CREATE TABLE IF NOT EXISTS local_keys (
         key_id TEXT PRIMARY KEY, domain TEXT NOT NULL, role TEXT NOT NULL, owner TEXT NOT NULL,
         party_id TEXT NOT NULL, state TEXT NOT NULL, source TEXT NOT NULL, room TEXT NOT NULL,
@@ -130,20 +140,21 @@ _RELEASED = (
         exported BIGINT NOT NULL, message TEXT NOT NULL,
         party BLOB NOT NULL, session BLOB NOT NULL, share BLOB NOT NULL, pairs BLOB NOT NULL,
         certificate BLOB NOT NULL)""",
-    # R24: one running share-changing ceremony per key.
+    # R24: only one ceremony that changes shares runs per key.
     """CREATE UNIQUE INDEX IF NOT EXISTS one_local_ceremony ON local_keys (domain, source)
         WHERE state = 'running' AND source <> ''""",
-    # Whose a wallet is, and which tokens the wallet signer has seen.
+    # These two tables hold the owner of each wallet, and the user tokens that the wallet signer has seen.
     """CREATE TABLE IF NOT EXISTS wallets (
         wallet_id TEXT PRIMARY KEY, environment_id TEXT NOT NULL, subject TEXT NOT NULL,
         share_set TEXT NOT NULL)""",
     """CREATE TABLE IF NOT EXISTS wallet_tokens (
         environment_id TEXT NOT NULL, token_id TEXT NOT NULL, order_hash BLOB NOT NULL,
         expires BIGINT NOT NULL, PRIMARY KEY (environment_id, token_id, order_hash))""",
-    # The node's own API.
+    # The remaining tables belong to the node's own API.
     """CREATE TABLE IF NOT EXISTS api_users (
         user_id TEXT PRIMARY KEY, name TEXT UNIQUE, created_at BIGINT NOT NULL, policy_id TEXT NOT NULL)""",
-    # lookup: finds the row of a key, and tells nothing about it; expires_at: Unix milliseconds, 0 for never.
+    # `lookup` finds the row of an API key and reveals nothing about the key. `expires_at` is in Unix
+    # milliseconds, or 0 for never.
     """CREATE TABLE IF NOT EXISTS api_keys (
         lookup BLOB PRIMARY KEY, user_id TEXT NOT NULL, rights TEXT NOT NULL, expires_at BIGINT NOT NULL,
         mac BLOB NOT NULL)""",
@@ -151,17 +162,19 @@ _RELEASED = (
     "CREATE TABLE IF NOT EXISTS api_policies (policy_id TEXT PRIMARY KEY, name TEXT UNIQUE)",
     """CREATE TABLE IF NOT EXISTS api_policy_rules (
         policy_id TEXT NOT NULL, rule_id TEXT NOT NULL, PRIMARY KEY (policy_id, rule_id))""",
-    # By the holder's id, which all successors of a key share: a refresh does not shake a policy off.
+    # The key is the party id, which all successors of a key share, so that a refresh does not remove a
+    # policy.
     "CREATE TABLE IF NOT EXISTS api_key_policies (party_id TEXT PRIMARY KEY, policy_id TEXT NOT NULL)",
     """CREATE TABLE IF NOT EXISTS api_uses (
         rule_id TEXT NOT NULL, party_id TEXT NOT NULL, time BIGINT NOT NULL)""",
     "CREATE INDEX IF NOT EXISTS api_uses_by_rule ON api_uses (rule_id, party_id, time)",
 )
-# Past requests with all that proves them (history.py). proved: 1 once what they were for has come true.
+# This holds past requests with their proofs (history.py). `proved` is 1 once the request is known to have
+# succeeded.
 _HISTORY = """CREATE TABLE history (
     digest TEXT PRIMARY KEY, vault_id TEXT NOT NULL, request_id TEXT NOT NULL, documents TEXT NOT NULL,
     proved BIGINT NOT NULL)"""
-# What a call reads costs the same however much the node has signed and refreshed.
+# These indexes keep the cost of a sync independent of how much the node has signed and refreshed.
 _BY_STATE = (
     "CREATE INDEX IF NOT EXISTS requests_by_state ON requests (state, received_at)",
     "CREATE INDEX IF NOT EXISTS requests_by_verdict ON requests (verdict, received_at)",
@@ -170,38 +183,44 @@ _BY_STATE = (
     "CREATE INDEX IF NOT EXISTS statements_by_delivery ON statements (delivered)",
     "CREATE INDEX IF NOT EXISTS certificates_by_group ON certificates (group_id, epoch)",
 )
-# What the node wrote to its holder, and how often a code of it was tried (told.py).
+# This holds the notifications to the holder, and how often their confirmation codes were tried
+# (`signers/store/told.py`).
 _LETTERS = """CREATE TABLE letters (
     digest TEXT PRIMARY KEY, sent_at BIGINT NOT NULL, due_at BIGINT NOT NULL, failures BIGINT NOT NULL,
     tries BIGINT NOT NULL, answer TEXT NOT NULL, answered BIGINT NOT NULL)"""
-# For which nonces the node has signed, by which requests (slots.py).
+# This holds the nonces and coins for which the node has signed, with the requests (`signers/store/slots.py`).
 _SLOTS = "CREATE TABLE slots (slot TEXT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (slot, digest))"
-# What holders said to stop a vault (freezes.py). time: Unix milliseconds; lifted: 1 once others have voted.
+# This holds the holders' signed freezes in `word` (freezes.py). `time` is in Unix milliseconds. `lifted` is 1
+# once a PolicyChange has lifted the freeze.
 _FREEZES = """CREATE TABLE freezes (
     vault_id TEXT NOT NULL, node_id TEXT NOT NULL, time BIGINT NOT NULL, word TEXT NOT NULL,
     lifted BIGINT NOT NULL, PRIMARY KEY (vault_id, node_id))"""
-# Of the last day (payments.py). paid: what the message of a request at that position pays.
+# This holds the spending of the last 24 hours (`signers/store/payments.py`). `paid` is what the request's
+# transaction at `position` pays.
 _PAYMENTS = (
     """CREATE TABLE payments (
         digest TEXT NOT NULL, position BIGINT NOT NULL, vault_id TEXT NOT NULL, time BIGINT NOT NULL,
         slots TEXT NOT NULL, paid TEXT NOT NULL, PRIMARY KEY (digest, position))""",
     "CREATE INDEX payments_by_vault ON payments (vault_id, time)",
 )
-# Who has pinned whom, for one request each (introductions.py). delivered: 0 for own words still to be sent.
+# This holds the signed introductions for each request in `word` (introductions.py). `delivered` is 0 for the
+# node's own introductions that are not sent yet.
 _INTRODUCTIONS = """CREATE TABLE introductions (
     digest TEXT NOT NULL, node_id TEXT NOT NULL, introducer TEXT NOT NULL, word TEXT NOT NULL,
     delivered BIGINT NOT NULL, PRIMARY KEY (digest, node_id, introducer))"""
-# What ECDSA's pairs follow from, until they are in `sealed`. In their row: 0.1.0 erases it with the share.
+# `pending` holds the data from which the pairwise ECDSA secrets are computed, until they are in `sealed`. It
+# is in the same row so that 0.1.0 erases it with the share.
 _PENDING_PAIRS = (
     "ALTER TABLE share_pairs ADD COLUMN pending BLOB",
     "CREATE INDEX share_pairs_pending ON share_pairs (session_id) WHERE pending IS NOT NULL",
 )
-# Each call asks what is still to be delivered (unsent.py).
+# Every sync looks for undelivered rows (`signers/store/unsent.py`).
 _BY_DELIVERY = (
     "CREATE INDEX evidence_by_delivery ON evidence (delivered)",
     "CREATE INDEX audit_words_by_delivery ON audit_words (delivered)",
 )
-# Who asked for a signature, and which payments were signed for each external id (signed_requests.py).
+# These hold the requester of each signature, and the payments that were signed for each external id
+# (signed_requests.py).
 _SIGNED_REQUESTS = (
     """CREATE TABLE signed_requests (
         digest TEXT PRIMARY KEY, message_hash TEXT NOT NULL UNIQUE, keep_until BIGINT NOT NULL,
@@ -213,7 +232,8 @@ _SIGNED_REQUESTS = (
         requester TEXT NOT NULL, external_id TEXT NOT NULL, payments_hash TEXT NOT NULL,
         request_id TEXT NOT NULL, PRIMARY KEY (requester, external_id))""",
 )
-# Which digest each request id stands for, and whether the request has ended for good (request_ids.py).
+# This holds the digest that each request id is bound to, and whether the request has ended for good
+# (request_ids.py).
 _REQUEST_IDS = (
     "CREATE TABLE request_ids (request_id TEXT PRIMARY KEY, digest TEXT NOT NULL, final_state TEXT NOT NULL)",
     "CREATE INDEX request_ids_by_digest ON request_ids (digest)",
@@ -222,7 +242,8 @@ _REQUEST_IDS = (
         WHEN state IN ('open', 'Failed', 'AwaitingApproval') THEN '' ELSE state END
         FROM requests WHERE request_id <> '' ORDER BY received_at ON CONFLICT DO NOTHING""",
 )
-# See pending_changes.py, approved_payments.py, notices.py, peer_protocols.py and policy_status.py.
+# See pending_changes.py, approved_payments.py, `signers/store/notices.py`, peer_protocols.py and
+# policy_status.py.
 _OWN_KNOWLEDGE = (
     """CREATE TABLE pending_changes (
         digest TEXT PRIMARY KEY, vault_id TEXT NOT NULL, request_id TEXT NOT NULL, outcome TEXT NOT NULL,
@@ -235,7 +256,7 @@ _OWN_KNOWLEDGE = (
         protocol TEXT NOT NULL, node_id TEXT NOT NULL, PRIMARY KEY (protocol, node_id))""",
     "CREATE TABLE policy_status (vault_id TEXT PRIMARY KEY, statement TEXT NOT NULL, gaps TEXT NOT NULL)",
 )
-# Browsers that are logged in to the node's page (signers.confirm.sessions).
+# This holds the browser sessions of the node's page (signers.confirm.sessions).
 _PAGE_SESSIONS = "CREATE TABLE page_sessions (mac BLOB PRIMARY KEY, expires BIGINT NOT NULL)"
 _BY_EXTERNAL_ID = "CREATE INDEX signed_requests_by_external_id ON signed_requests (external_id)"
 STEPS = (
@@ -256,22 +277,22 @@ STEPS = (
     Step("0.3.0", (_BY_EXTERNAL_ID,), only_adds=True),
 )
 
-# Which steps a database has had. only_adds: 1 or 0, for programs that do not know the step.
+# This records the applied steps. `only_adds` (1 or 0) is stored for software that does not know the step.
 _STEPS_TABLE = """CREATE TABLE IF NOT EXISTS schema_steps (
     number BIGINT PRIMARY KEY, since TEXT NOT NULL, only_adds BIGINT NOT NULL)"""
 
 
 def bring_forward(database: Database, steps: Sequence[Step] = STEPS) -> None:
-    """Take the steps that the database lacks, each in a transaction of its own.
+    """Apply the migration steps that the database lacks, each in its own transaction.
 
-    Raises NodeError store_too_new, and changes nothing, where it has had a step that only newer software
-    understands.
+    Raises NodeError store_too_new, and changes nothing, if the database has a step that only newer software
+    can work with.
     """
     with database.alone():
-        taken = _taken(database, len(steps))
-    for number, step in enumerate(steps[taken:], start=taken + 1):
+        applied = _taken(database, len(steps))
+    for number, step in enumerate(steps[applied:], start=applied + 1):
         with database.alone():
-            # Another process of the node may have been faster.
+            # Another process of the node may have applied the step in the meantime.
             if _taken(database, len(steps)) < number:
                 for statement in step.statements:
                     database.execute(statement)
@@ -282,14 +303,17 @@ def bring_forward(database: Database, steps: Sequence[Step] = STEPS) -> None:
 
 
 def _taken(database: Database, known: int) -> int:
-    """How many steps the database has had. known: how many this program knows."""
+    """Return the number of applied steps. `known` is the number of steps that this software knows.
+
+    Raises NodeError store_too_new.
+    """
     database.execute(_STEPS_TABLE)
     rows = database.rows("SELECT number, since, only_adds FROM schema_steps ORDER BY number")
-    foreign = [since for number, since, only_adds in rows if number > known and not only_adds]
-    if foreign:
+    incompatible = [since for number, since, only_adds in rows if number > known and not only_adds]
+    if incompatible:
         raise NodeError(
             "store_too_new",
-            f"Quorate {foreign[-1]} has brought this node's store forward, and this is {VERSION}: "
-            f"install {foreign[-1]} or newer",
+            f"Quorate {incompatible[-1]} has brought this node's store forward, and this is {VERSION}: "
+            f"install {incompatible[-1]} or newer",
         )
     return len(rows)

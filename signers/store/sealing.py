@@ -1,8 +1,8 @@
-"""Encryption at rest: a data key that a password or a key file unlocks, and what is sealed under it.
+"""Encryption at rest: the data key, which a password or key file unlocks, and the records sealed under it.
 
-Everything secret in the node's database is XChaCha20-Poly1305 under the data key. The header of a sealed
-record says what it is and where it belongs; it is authenticated, and it is compared first, so that a record
-copied to another place is told apart from a damaged one (N15).
+Every secret in the node's database is encrypted with XChaCha20-Poly1305 under the data key. The header of a
+sealed record says what the record is and where it belongs. The header is authenticated, and is compared
+before decryption, so that a record that was copied from elsewhere can be told from a damaged one (N15).
 """
 
 import errno
@@ -34,7 +34,9 @@ _VERSION = 1
 
 @dataclass(frozen=True)
 class KdfCost:
-    """Argon2id cost: passes and bytes of memory, stored beside the key so that it can rise later."""
+    """The Argon2id cost, in passes and bytes of memory. It is stored with the key, so that it can be raised
+    later.
+    """
 
     operations: int = argon2id.OPSLIMIT_MODERATE
     memory: int = argon2id.MEMLIMIT_MODERATE
@@ -42,10 +44,10 @@ class KdfCost:
 
 @dataclass(frozen=True)
 class Secret:
-    """What the operator unlocks the node with: `kind` PASSWORD or KEY_FILE, and its bytes.
+    """The password or key with which the operator unlocks the node. `kind` is `PASSWORD` or `KEY_FILE`.
 
-    earlier: what older software made of the same password, to open what it sealed; doubt: why another one may
-    be meant.
+    `earlier` holds the encodings that older releases used for the same password, to decrypt what they sealed.
+    `doubt` is a hint for the error message if the secret turns out to be wrong.
     """
 
     kind: str
@@ -55,15 +57,16 @@ class Secret:
 
     @property
     def values(self) -> tuple[bytes, ...]:
-        """All that may have sealed something, the likeliest first."""
+        """Return all encodings of the secret that may have been used for sealing, the most likely first."""
         return (self.value, *self.earlier)
 
 
 @dataclass(frozen=True)
 class Place:
-    """Where a sealed record belongs; kind: identity, session, share, pairs or pending pairs.
+    """The associated data of a sealed record, which binds it to its purpose, node, vault, group and session.
 
-    The rest is empty where it has no meaning.
+    `kind` names the content, for example identity, session, share, pairs or pending pairs. Fields that do not
+    apply are empty.
     """
 
     kind: str
@@ -89,7 +92,7 @@ class Place:
 
 
 class DataKey:
-    """The unlocked data key. Never printed; Python cannot wipe it, so it lives as long as the process."""
+    """The unlocked data key. It is never printed. Python cannot wipe it, so it lasts until the exit."""
 
     def __init__(self, key: bytes) -> None:
         if len(key) != KEY_SIZE:
@@ -100,14 +103,14 @@ class DataKey:
         return "DataKey(...)"
 
     def seal(self, place: Place, plaintext: bytes) -> bytes:
-        """Encrypt for `place`; a fresh random nonce of 192 bits each time."""
+        """Encrypt `plaintext` with `place` as associated data, and with a fresh random nonce of 192 bits."""
         header = place.encode()
         nonce = random(_NONCE_SIZE)
         sealed = sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(plaintext, header, nonce, self._key)
         return Writer().variable(header, 1024).fixed(nonce, _NONCE_SIZE).variable(sealed, _MAX_SEALED).done()
 
     def open(self, place: Place, record: bytes) -> bytes:
-        """Decrypt what was sealed for `place`.
+        """Decrypt a record that was sealed with `place` as associated data.
 
         Raises NodeError: sealed_malformed, sealed_for_another_<part> (kind, domain, vault_id, group_id,
         epoch, node_id, session_id) or sealed_corrupt.
@@ -119,12 +122,12 @@ class DataKey:
             sealed = reader.variable(_MAX_SEALED)
             reader.end()
             header_reader = Reader(header, 1024)
-            found = Place.read(header_reader)
+            stored = Place.read(header_reader)
             header_reader.end()
         except EncodingError:
             raise NodeError("sealed_malformed", f"the stored {place.kind} is not a sealed record") from None
         for part in ("kind", "domain", "vault_id", "group_id", "epoch", "node_id", "session_id"):
-            if getattr(found, part) != getattr(place, part):
+            if getattr(stored, part) != getattr(place, part):
                 raise NodeError(
                     f"sealed_for_another_{part}",
                     f"the stored {place.kind} was sealed for another {part}: it was copied here",
@@ -137,13 +140,16 @@ class DataKey:
             ) from None
 
     def mac(self, tag: str, *fields: bytes) -> bytes:
-        """A keyed hash (32 bytes) of public rows that only the node's operator may write."""
+        """Return a 32-byte MAC under the data key, for example of a row that only the node may write."""
         return blake2b(tagged_hash(tag, *fields), key=self._key, digest_size=32).digest()
 
 
 @dataclass(frozen=True)
 class Keyring:
-    """The sealed data key as stored. salt: 16 bytes; check: tells a wrong secret from a damaged row."""
+    """The data key as it is stored, encrypted under the operator's secret.
+
+    `salt` has 16 bytes. `check` is a key check value that tells a wrong secret from a damaged row.
+    """
 
     kind: str
     cost: KdfCost
@@ -154,7 +160,7 @@ class Keyring:
 
     @classmethod
     def create(cls, secret: Secret, data_key: bytes | None = None, cost: KdfCost | None = None) -> "Keyring":
-        """Seal `data_key` (32 bytes, fresh when None) under `secret`. Raises NodeError password_too_short."""
+        """Encrypt `data_key` (32 bytes), or a new random key if it is None, under `secret`."""
         cost = cost or KdfCost()
         salt = random(argon2id.SALTBYTES)
         key = _derive(secret.kind, secret.value, salt, cost)
@@ -165,12 +171,16 @@ class Keyring:
         return cls(secret.kind, cost, salt, _check_value(key), nonce, sealed)
 
     def unlock(self, secret: Secret) -> DataKey:
-        """The data key. Raises NodeError wrong_secret_kind, wrong_password, wrong_key_file or
-        keyring_corrupt."""
+        """Decrypt and return the data key.
+
+        Raises NodeError: wrong_secret_kind, wrong_password, wrong_key_file, keyring_corrupt.
+        """
         return DataKey(self._open(secret))
 
     def reseal(self, old: Secret, new: Secret, cost: KdfCost | None = None) -> "Keyring":
-        """The same data key under another secret; nothing else needs to be encrypted again."""
+        """Return a keyring with the same data key under a new secret. Nothing else needs to be encrypted
+        again.
+        """
         return Keyring.create(new, self._open(old), cost)
 
     def _open(self, secret: Secret) -> bytes:
@@ -194,15 +204,15 @@ class Keyring:
 
 
 def password(text: str, *, new: bool = False) -> Secret:
-    """A password, however it was typed; new: it is to seal something.
+    """Normalise a typed password, and return it as a secret. `new` is true if it will be used to encrypt.
 
-    Raises NodeError password_too_short below 12 characters, bad_password.
+    Raises NodeError: password_too_short below 12 characters, bad_password.
     """
     try:
         forms = password_forms(text, of_files=True)
     except TypedError as error:
         raise NodeError("bad_password", f"the password {error}") from None
-    # 0.1.0 counted spaces around too, and a letter and its accent as two.
+    # 0.1.0 also counted surrounding spaces, and counted an accented character as two.
     counted = forms[0] if new else unicodedata.normalize("NFD", text)
     if len(counted) < MIN_PASSWORD_LENGTH:
         raise NodeError("password_too_short", f"a password has at least {MIN_PASSWORD_LENGTH} characters")
@@ -211,9 +221,10 @@ def password(text: str, *, new: bool = False) -> Secret:
 
 
 def read_password_file(path: Path, *, new: bool = False) -> Secret:
-    """The first line of a file that only its owner can read.
+    """Read a password from the first line of a file that only its owner can read.
 
-    new: it is to seal something, and must be UTF-8, or nobody could type it. Raises NodeError bad_encoding.
+    If `new` is true, the password will be used to encrypt. It must then be valid UTF-8, or nobody could type
+    it. Raises NodeError bad_encoding.
     """
     data = read_private(path)
     try:
@@ -221,15 +232,16 @@ def read_password_file(path: Path, *, new: bool = False) -> Secret:
     except NodeError as error:
         if new:
             raise
-        # 0.1.0 took it so: it still opens what was sealed with it then.
+        # 0.1.0 read such a file in this way, and what it encrypted must still open.
         old = data.decode("utf-8", errors="replace").splitlines()[0]
         return Secret(PASSWORD, old.encode(), doubt=f"; {error.message}")
     return password(text, new=new)
 
 
 def read_key_file(path: Path) -> Secret:
-    """The 32 bytes (hex) of a key file. Raises NodeError file_unreadable, file_not_private or
-    bad_key_file."""
+    """Read a key of 32 bytes in hex from a file. Raises NodeError: file_unreadable, file_not_private,
+    bad_key_file.
+    """
     data = read_private(path)
     text_of(data, path.name)
     if (key := parse_key(data)) is None:
@@ -238,7 +250,9 @@ def read_key_file(path: Path) -> Secret:
 
 
 def parse_key(text: bytes) -> Secret | None:
-    """What a key file holds, wherever it comes from; None for anything else than 32 bytes in hex."""
+    """Parse the content of a key file or the output of a key command. Return None unless it is 32 bytes in
+    hex.
+    """
     try:
         value = bytes.fromhex(read_text(text))
     except ValueError:
@@ -247,7 +261,7 @@ def parse_key(text: bytes) -> Secret | None:
 
 
 def make_key_file(path: Path) -> Secret:
-    """Write a new key file, mode 600; an existing file is read instead, never overwritten."""
+    """Create a key file with mode 600, and return its key. An existing file is read and never overwritten."""
     try:
         write_private(path, random(KEY_SIZE).hex())
     except NodeError:
@@ -257,15 +271,17 @@ def make_key_file(path: Path) -> Secret:
 
 
 def write_private(path: Path, text: str) -> None:
-    """Write a new file that only its owner can read. Raises NodeError file_unwritable, also where there is
-    one."""
+    """Write a line of text to a new file that only its owner can read.
+
+    Raises NodeError file_unwritable, also if the file exists.
+    """
     write_new(path, f"{text}\n".encode())
 
 
 def write_new(path: Path, data: bytes) -> None:
-    """A new file of mode 600, whole on the disk or not there at all.
+    """Create a file with mode 600 atomically and durably.
 
-    Raises NodeError file_unwritable, also where there is one: it may be the only good one.
+    Raises NodeError file_unwritable, also if the file exists, because that may be the only good copy.
     """
     partial = path.with_name(f".{path.name}.{secrets.token_hex(4)}.partial")
     try:
@@ -287,26 +303,31 @@ def write_new(path: Path, data: bytes) -> None:
 
 
 def _rename_to_new(source: Path, path: Path) -> None:
+    """Make the file `source` appear at `path`. Raises FileExistsError if `path` exists."""
     try:
-        # Unlike a rename, a link never takes the place of a file that somebody else made meanwhile.
+        # Unlike a rename, a hard link never replaces a file that another process has created in the meantime.
         path.hardlink_to(source)
     except FileExistsError:
         raise
     except OSError:
-        # The file systems of memory sticks know no links.
+        # The file systems of USB sticks have no hard links.
         if path.exists():
             raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST)) from None
         source.replace(path)
 
 
 def _derive(kind: str, value: bytes, salt: bytes, cost: KdfCost) -> bytes:
+    """Derive the key that encrypts the data key: with BLAKE2b from a key file, or with Argon2id from a
+    password.
+    """
     if kind == KEY_FILE:
         return blake2b(value, key=salt, person=b"quorate/keyfile", digest_size=KEY_SIZE).digest()
     return argon2id.kdf(KEY_SIZE, value, salt, opslimit=cost.operations, memlimit=cost.memory)
 
 
 def _check_value(key: bytes) -> bytes:
-    # An attacker who has the row can test a guess on the sealed key anyway; this tells him nothing more.
+    # An attacker who has the row can test a guess against the sealed key anyway, so this reveals nothing
+    # more.
     return tagged_hash("quorate/keyring-check/v1", key)[:8]
 
 

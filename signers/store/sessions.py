@@ -1,4 +1,4 @@
-"""Ceremonies that this node is in: sealed state, outgoing bytes and what it has received (R23)."""
+"""The node's sessions of ceremonies that create shares: encrypted state, sent and received messages (R23)."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
@@ -7,22 +7,24 @@ from signers.store.database import Database, Row
 from signers.store.rows import columns, insert
 from wire.envelope import ROUND_MESSAGE, Envelope
 
-# The coordinator is asked about this many at once.
+# The node asks the coordinator about at most this many sessions at once.
 MAX_SESSIONS = 48
-# RUNNING; WAITING: out of time, but what the node signed may still become the final certificate; FINISHED:
-# holds the certificate; ABORTED: left it; CLOSED: the coordinator has said that it ended.
+# The states of a session besides RUNNING. WAITING: it is out of time, but what the node has signed may still
+# become the final certificate. FINISHED: the node has the certificate. ABORTED: the node has left. CLOSED:
+# the coordinator has reported the end.
 RUNNING, WAITING, FINISHED, ABORTED, CLOSED = "running", "waiting", "finished", "aborted", "closed"
-# Messages and certificates are taken in these.
+# A session accepts messages and certificates only in these states.
 GOES_ON = (RUNNING, WAITING)
 
 
 @dataclass(frozen=True)
 class SessionRecord:
-    """One ceremony.
+    """The stored state of this node in one ceremony.
 
-    session_id, digest: hex; dealers: node ids; round: whose messages it waits for; sealed: the machine's
-    state, empty when it is over; started_at: Unix milliseconds; code, message: why it ended, or the last
-    fault that it lives with; compute_us: time spent in the protocol.
+    `session_id` and `digest` are in hex, and `dealers` holds node ids. `round` is the round whose messages
+    the session waits for. `sealed` is the encrypted protocol state, and is empty once the session has ended.
+    `started_at` is in Unix milliseconds. `code` and `message` say why the session ended, or describe the last
+    fault that did not end it. `compute_us` is the time spent in the protocol, in microseconds.
     """
 
     session_id: str
@@ -40,7 +42,9 @@ class SessionRecord:
 
 
 class Sessions:
-    """The sessions of one node. Callers group writes in one database transaction."""
+    """The `sessions`, `outgoing` and `incoming` tables. Callers group the writes of a step in one
+    transaction.
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -52,11 +56,11 @@ class Sessions:
         return next(iter(self._where("session_id = ?", session_id)), None)
 
     def listed(self) -> list[SessionRecord]:
-        """All that are not CLOSED, the latest first: those the coordinator is asked about."""
+        """Return the sessions that are not closed, newest first. Each sync asks about these."""
         return self._where("state IN (?, ?, ?, ?)", *GOES_ON, FINISHED, ABORTED)
 
     def going_on(self) -> list[SessionRecord]:
-        """Those that take messages."""
+        """Return the sessions that still accept messages: the running and the waiting ones."""
         return [record for record in self.listed() if record.state in GOES_ON]
 
     def running_in_vault(self, vault_id: str) -> SessionRecord | None:
@@ -65,7 +69,9 @@ class Sessions:
     def advance(
         self, session_id: str, *, from_round: int, to_round: int, sealed: bytes, compute_us: int
     ) -> bool:
-        """Move to the next round; False when somebody else did or the session is over."""
+        """Move a session to the next round by compare-and-swap. Return False if it has already moved or
+        ended.
+        """
         changed = self._database.execute(
             """UPDATE sessions SET round = ?, sealed = ?, compute_us = compute_us + ?
             WHERE session_id = ? AND round = ? AND state IN (?, ?)""",
@@ -74,8 +80,10 @@ class Sessions:
         return changed == 1
 
     def wait(self, session_id: str, code: str, message: str) -> bool:
-        """Let another ceremony of the vault run (R24) while this one waits; its state is kept, it holds no
-        secret any more."""
+        """Set a running session to waiting, so that another ceremony of the vault can run (R24).
+
+        Its protocol state is kept, and no longer contains a secret. Return whether the session was running.
+        """
         changed = self._database.execute(
             "UPDATE sessions SET state = ?, code = ?, message = ? WHERE session_id = ? AND state = ?",
             (WAITING, code, message, session_id, RUNNING),
@@ -83,7 +91,7 @@ class Sessions:
         return changed == 1
 
     def note(self, session_id: str, code: str, message: str) -> bool:
-        """Write down a fault that does not end the session; True when it is another than the last one."""
+        """Record a fault that does not end the session. Return whether its code differs from the last one."""
         changed = self._database.execute(
             "UPDATE sessions SET code = ?, message = ? WHERE session_id = ? AND code <> ?",
             (code, message, session_id, code),
@@ -91,7 +99,9 @@ class Sessions:
         return changed == 1
 
     def leave(self, session_id: str, state: str, code: str = "", message: str = "") -> bool:
-        """End a session that goes on; its state, secrets included, goes at once."""
+        """End an active session in `state`, and delete its protocol state with all secrets. Return whether it
+        was active.
+        """
         changed = self._database.execute(
             """UPDATE sessions SET state = ?, code = ?, message = ?, sealed = NULL
             WHERE session_id = ? AND state IN (?, ?)""",
@@ -100,7 +110,10 @@ class Sessions:
         return changed == 1
 
     def finish(self, session_id: str, round: int) -> bool:
-        """The certificate is here; round: beyond the last, for no messages are wanted any more."""
+        """End a session whose certificate has arrived. Return whether it was active.
+
+        `round` must be beyond the last round, so that the coordinator sends no more messages.
+        """
         changed = self._database.execute(
             "UPDATE sessions SET round = ? WHERE session_id = ? AND state IN (?, ?)",
             (round, session_id, *GOES_ON),
@@ -108,36 +121,39 @@ class Sessions:
         return changed == 1 and self.leave(session_id, FINISHED)
 
     def close(self, session_id: str, code: str = "", message: str = "") -> None:
-        """The coordinator has ended it: nothing more is sent or asked. What the node itself noted first
-        stays."""
+        """Close a session, delete its messages and stop asking about it. An earlier reason for its end is
+        kept.
+        """
         self.leave(session_id, CLOSED, code, message)
         self._database.execute("UPDATE sessions SET state = ? WHERE session_id = ?", (CLOSED, session_id))
         for table in ("outgoing", "incoming"):
             self._database.execute(f"DELETE FROM {table} WHERE session_id = ?", (session_id,))  # noqa: S608
 
     def ask_again(self, session_id: str) -> None:
-        """The coordinator offers a ceremony that it had ended: it is asked about it until it ends again."""
+        """Ask about a closed session again until it ends, because the coordinator offers it once more."""
         self._database.execute(
             "UPDATE sessions SET state = ? WHERE session_id = ? AND state = ?", (FINISHED, session_id, CLOSED)
         )
 
-    # messages
+    # Messages
 
     def queue(self, session_id: str, envelope: Envelope) -> None:
+        """Store an outgoing envelope for delivery to the coordinator."""
         slot = {"type": envelope.type, "round": envelope.round, "recipient": envelope.recipient}
         insert(self._database, "outgoing", {"session_id": session_id, **slot, "envelope": envelope.encode()})
 
     def withdraw(self, session_id: str) -> None:
-        """Forget what has not been delivered."""
+        """Delete the session's outgoing messages that have not been delivered."""
         self._database.execute("DELETE FROM outgoing WHERE session_id = ? AND delivered = 0", (session_id,))
 
     def keep_incoming(self, session_id: str, envelopes: Iterable[Envelope]) -> None:
-        """What was processed, so that a second different message in a slot is evidence (R22)."""
+        """Store processed envelopes, so that another one of the same sender and round is evidence (R22)."""
         for envelope in envelopes:
             place = {"session_id": session_id, "round": envelope.round, "sender": envelope.sender}
             insert(self._database, "incoming", {**place, "envelope": envelope.encode()})
 
     def incoming(self, session_id: str, round: int, sender: int) -> bytes | None:
+        """Return the stored envelope of one sender in a round, or None."""
         rows = self._database.rows(
             "SELECT envelope FROM incoming WHERE session_id = ? AND round = ? AND sender = ?",
             (session_id, round, sender),
@@ -145,7 +161,7 @@ class Sessions:
         return rows[0][0] if rows else None
 
     def outgoing(self, session_id: str, round: int) -> bytes | None:
-        """This node's own message of a round."""
+        """Return this node's own envelope of a round, or None."""
         rows = self._database.rows(
             "SELECT envelope FROM outgoing WHERE session_id = ? AND type = ? AND round = ?",
             (session_id, ROUND_MESSAGE, round),

@@ -1,14 +1,17 @@
-"""What a node may do with its share sets: prepare, activate, adopt, abandon, erase (R26).
+"""The rules for when a node may prepare, activate, adopt, abandon or erase a share set (R26).
 
-Pure functions of what the node holds and was shown. The runner obeys them, and a model check
-(tests/signers/test_set_model.py) searches all that liars, crashes and a withholding coordinator can do.
+These are pure functions of what the node holds and has been shown. The ceremony runner obeys them, and a
+model checker (tests/signers/test_set_model.py) explores everything that lying participants, crashes and a
+withholding coordinator can do.
 
-Two sets of one group conflict unless the earlier one is of a lower epoch: only one of them may ever be final.
-An `activated` signature cannot be taken back, so a node goes on from a set that it activated only if that set
-is void: a participant has signed that it abandoned it, and each of its holders either did that too or takes
-part in the new ceremony. From the moment when a node has activated a later set it refuses the certificate of
-an earlier one that conflicts; from the moment when it has adopted one, it takes no further step for another.
-So of two conflicting sets honest holders adopt at most one, even if whoever signed `abandoned` lied.
+Two sets of one group conflict unless the earlier one has a lower epoch, and only one of them may ever become
+final. An `activated` signature cannot be taken back. So a node moves on from a set that it has activated only
+if that set is void: a participant has signed that it abandoned the set, and each holder of the set either did
+so too or takes part in the new ceremony.
+
+Once a node has activated a later set, it refuses the certificate of an earlier conflicting set. Once it has
+adopted a set, it takes no further step for a conflicting one. So honest holders adopt at most one of two
+conflicting sets, even if the participant who signed `abandoned` lied.
 """
 
 from collections.abc import Collection, Iterable
@@ -16,17 +19,19 @@ from dataclasses import dataclass
 
 from wire.intent import RetiredSets
 
-# PREPARED: stored, signed `prepared`; ACTIVATED: holds all prepared signatures, signed `activated`; FINAL:
-# certified; ABANDONED: signed that it will never activate it; ERASED: only the certificate is left.
+# The states of a share set on this node. PREPARED: the share is stored and the node has signed `prepared`.
+# ACTIVATED: it has all `prepared` signatures and has signed `activated`. FINAL: the set is certified.
+# ABANDONED: the node has signed that it will never activate the set. ERASED: only the certificate is left.
 PREPARED, ACTIVATED, FINAL, ABANDONED, ERASED = "prepared", "activated", "final", "abandoned", "erased"
 
 
 @dataclass(frozen=True)
 class HeldSet:
-    """A share set of this node.
+    """The facts about one of this node's share sets that the rules need.
 
-    digest, session_id: hex, of the request and the ceremony that made it; base: certificate hash of the set
-    that dealt it, empty for KeyGen; number: the order in which this node prepared its sets.
+    `digest` and `session_id` (hex) name the request and the ceremony that created the set. `base` is the
+    certificate hash of the set that dealt it, and is empty for a KeyGen. `number` gives the order in which
+    this node prepared its sets.
     """
 
     group_id: str
@@ -41,26 +46,30 @@ class HeldSet:
 
 @dataclass(frozen=True)
 class Roster:
-    """Node ids of a ceremony: who signs, and who of them holds shares of the set."""
+    """The node ids of a ceremony: all participants, and those of them who receive shares of the new set."""
 
     participants: frozenset[str]
     holders: frozenset[str]
 
 
 def conflicting(held: Iterable[HeldSet], group_id: str, epoch: int) -> tuple[HeldSet, ...]:
-    """The sets of the group that a new one of this epoch conflicts with."""
-    return tuple(each for each in held if each.group_id == group_id and each.epoch >= epoch)
+    """Return the group's sets that conflict with a new set of this epoch: those of this epoch or later."""
+    return tuple(
+        share_set for share_set in held if share_set.group_id == group_id and share_set.epoch >= epoch
+    )
 
 
 def is_superseded(held: Iterable[HeldSet], group_id: str, epoch: int) -> bool:
-    """Whether the group already has a final set of this epoch or a later one."""
-    return any(each.state in (FINAL, ERASED) for each in conflicting(held, group_id, epoch))
+    """Return whether the group already has a certified set of this epoch or a later one."""
+    return any(share_set.state in (FINAL, ERASED) for share_set in conflicting(held, group_id, epoch))
 
 
 def may_start(held: Collection[HeldSet], group_id: str, epoch: int, *, fresh: bool) -> bool:
-    """Whether the first message of a ceremony may be sent, after abandoning `to_abandon`.
+    """Return whether the node may send the first message of a ceremony, once it has abandoned the sets of
+    `to_abandon`.
 
-    fresh: KeyGen, whose activated sets nothing makes void: make a new group.
+    `fresh` is true for a KeyGen or an Import. Their activated sets can never become void, so a new group is
+    needed.
     """
     if is_superseded(held, group_id, epoch):
         return False
@@ -68,20 +77,22 @@ def may_start(held: Collection[HeldSet], group_id: str, epoch: int, *, fresh: bo
 
 
 def to_abandon(held: Iterable[HeldSet], group_id: str, epoch: int) -> tuple[HeldSet, ...]:
-    """What the node abandons, durably, before a ceremony that it starts or a certificate that it adopts."""
-    return tuple(each for each in conflicting(held, group_id, epoch) if each.state == PREPARED)
+    """Return the sets to abandon durably before the node starts a ceremony or adopts a certificate."""
+    return tuple(share_set for share_set in conflicting(held, group_id, epoch) if share_set.state == PREPARED)
 
 
 def must_be_void(held: Iterable[HeldSet], group_id: str, epoch: int) -> tuple[HeldSet, ...]:
-    """The sets that round 0 must show to be void before the node goes on."""
-    return tuple(each for each in conflicting(held, group_id, epoch) if each.state == ACTIVATED)
+    """Return the activated sets that round 0 must prove void before the node continues a new ceremony."""
+    return tuple(
+        share_set for share_set in conflicting(held, group_id, epoch) if share_set.state == ACTIVATED
+    )
 
 
 def is_void(of_set: Roster, joining: Collection[str], abandoned_by: Collection[str]) -> bool:
-    """Whether a set need not be waited for.
+    """Return whether an activated set is void, so that the node need not wait for its certificate.
 
-    joining: the participants of the new ceremony; abandoned_by: who is known to have signed that it abandoned
-    the set.
+    `of_set` is the roster of the set's ceremony, `joining` holds the participants of the new ceremony, and
+    `abandoned_by` holds the nodes that are known to have signed that they abandoned the set.
     """
     if not of_set.participants.intersection(abandoned_by):
         return False
@@ -89,57 +100,68 @@ def is_void(of_set: Roster, joining: Collection[str], abandoned_by: Collection[s
 
 
 def may_prepare(held: Collection[HeldSet], group_id: str, epoch: int, void: Collection[str]) -> bool:
-    """Whether the pending share may be stored and `prepared` be signed. void: session ids of void sets."""
+    """Return whether the node may store its new share and sign `prepared`. `void` holds the session ids of
+    void sets.
+    """
     if is_superseded(held, group_id, epoch) or to_abandon(held, group_id, epoch):
         return False
-    return all(each.session_id in void for each in must_be_void(held, group_id, epoch))
+    return all(share_set.session_id in void for share_set in must_be_void(held, group_id, epoch))
 
 
 def may_activate(held: Collection[HeldSet], session_id: str) -> bool:
-    """Whether `activated` may be signed, now that all prepared signatures are here."""
-    made = of_session(held, session_id)
-    if made is None or made.state != PREPARED:
+    """Return whether the node may sign `activated`, now that it has all `prepared` signatures."""
+    candidate = of_session(held, session_id)
+    if candidate is None or candidate.state != PREPARED:
         return False
-    return not is_superseded(held, made.group_id, made.epoch)
+    return not is_superseded(held, candidate.group_id, candidate.epoch)
 
 
 def may_adopt(held: Collection[HeldSet], session_id: str) -> bool:
-    """Whether the valid final certificate of a set makes it FINAL here."""
-    made = of_session(held, session_id)
-    if made is None or made.state not in (PREPARED, ACTIVATED):
+    """Return whether the node may make a set final, given its valid final certificate."""
+    candidate = of_session(held, session_id)
+    if candidate is None or candidate.state not in (PREPARED, ACTIVATED):
         return False
-    if is_superseded(held, made.group_id, made.epoch):
+    if is_superseded(held, candidate.group_id, candidate.epoch):
         return False
-    later = (each for each in conflicting(held, made.group_id, made.epoch) if each.number > made.number)
-    return all(each.state != ACTIVATED for each in later)
+    later = (
+        share_set
+        for share_set in conflicting(held, candidate.group_id, candidate.epoch)
+        if share_set.number > candidate.number
+    )
+    return all(share_set.state != ACTIVATED for share_set in later)
 
 
 def newest(held: Iterable[HeldSet], group_id: str) -> HeldSet | None:
-    """The set that the group signs with, as far as this node knows."""
-    final = [each for each in held if each.group_id == group_id and each.state == FINAL]
-    return max(final, key=lambda each: (each.epoch, each.attempt), default=None)
+    """Return the group's newest final set on this node, which is the one that it signs with, or None."""
+    final = [share_set for share_set in held if share_set.group_id == group_id and share_set.state == FINAL]
+    return max(final, key=lambda share_set: (share_set.epoch, share_set.attempt), default=None)
 
 
 def to_erase(
     held: Iterable[HeldSet], group_id: str, epoch: int, session_id: str, retires: Iterable[RetiredSets]
 ) -> tuple[HeldSet, ...]:
-    """What a final set (group, epoch and session of its verified certificate) makes worthless.
+    """Return the sets that a new final set makes obsolete, and whose shares must be erased.
 
-    Only what its intent lists, and what failed attempts for its group left behind up to its epoch.
+    `group_id`, `epoch` and `session_id` come from the new set's verified certificate. Obsolete are only the
+    sets that its intent lists in `retires`, and the leftovers of failed attempts for the same group up to its
+    epoch.
     """
-    retired = {each.group_id: each.epoch for each in retires}
+    retired = {share_set.group_id: share_set.epoch for share_set in retires}
 
-    def worthless(each: HeldSet) -> bool:
-        if each.group_id == group_id and (
-            each.epoch > epoch or (each.epoch == epoch and each.state == FINAL)
+    def worthless(share_set: HeldSet) -> bool:
+        if share_set.group_id == group_id and (
+            share_set.epoch > epoch or (share_set.epoch == epoch and share_set.state == FINAL)
         ):
             return False
-        left_over = each.group_id == group_id and each.state != FINAL
-        return left_over or each.epoch <= retired.get(each.group_id, 0)
+        left_over = share_set.group_id == group_id and share_set.state != FINAL
+        return left_over or share_set.epoch <= retired.get(share_set.group_id, 0)
 
-    others = (each for each in held if each.session_id != session_id and each.state != ERASED)
+    others = (
+        share_set for share_set in held if share_set.session_id != session_id and share_set.state != ERASED
+    )
     return tuple(filter(worthless, others))
 
 
 def of_session(held: Iterable[HeldSet], session_id: str) -> HeldSet | None:
-    return next((each for each in held if each.session_id == session_id), None)
+    """Return the set that the ceremony `session_id` created, or None."""
+    return next((share_set for share_set in held if share_set.session_id == session_id), None)

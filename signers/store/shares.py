@@ -1,4 +1,4 @@
-"""Share sets: what the node holds and held, and which of it is older than it should be (R25, R26, R30)."""
+"""The node's encrypted key shares, their erasure, and the quarantine of outdated shares (R25, R26, R30)."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -14,10 +14,11 @@ __all__ = ["ABANDONED", "ACTIVATED", "ERASED", "FINAL", "PREPARED", "Quarantine"
 
 @dataclass(frozen=True)
 class ShareRecord(HeldSet):
-    """One share set of this node.
+    """This node's stored share of one share set.
 
-    sealed: the share, empty once erased; certificate: encoded, empty until FINAL; erase_at: when a set that
-    was retired is erased, Unix milliseconds, 0 while nothing retires it.
+    `sealed` is the encrypted share, and is empty once erased. `certificate` is encoded, and is empty until
+    the set is final. `erase_at` is when a retired set will be erased, in Unix milliseconds, or 0 if the set
+    is not retired.
     """
 
     vault_id: str
@@ -29,7 +30,7 @@ class ShareRecord(HeldSet):
 
     @classmethod
     def made_in(cls, context: SessionContext, vault_id: str, group_id: str, state: str) -> "ShareRecord":
-        """The record of a set that this ceremony makes, still without share and certificate."""
+        """Return the record for the set that a ceremony creates, still without share and certificate."""
         return cls(
             group_id=group_id,
             epoch=context.epoch,
@@ -48,10 +49,11 @@ class ShareRecord(HeldSet):
 
 @dataclass(frozen=True)
 class Quarantine:
-    """Why this node may not deal or approve by rule in a vault: it lacks a set that its peers hold (R30).
+    """The reason why this node may not deal or approve by rule in a vault: it lacks a set that its peers hold
+    (R30).
 
-    role, epoch: of the set that it lacks, or of its newest one where a peer only claims a later one; code:
-    stable; message: what to do; since: Unix milliseconds.
+    `role` and `epoch` describe the missing set, or this node's newest set if a peer merely claims a later
+    one. `code` is stable, `message` tells the operator what to do, and `since` is in Unix milliseconds.
     """
 
     vault_id: str
@@ -63,39 +65,47 @@ class Quarantine:
 
 
 class Shares:
-    """The share sets of one node. A set's row outlives its share, for its epoch must not come again (R26)."""
+    """The tables of share sets, pairwise ECDSA secrets and quarantines.
+
+    A set's row outlives its share, because its epoch must never be used again (R26).
+    """
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def add(self, record: ShareRecord) -> None:
-        """Store a new set; `number` is given by the database."""
+        """Store a new share set. The database assigns its `number`."""
         values = {name: value for name, value in vars(record).items() if name != "number"}
         insert(self._database, "share_sets", values)
 
     def add_pending_pairs(self, session_id: str, sealed: bytes) -> None:
-        """Store what the pairs follow from that go with a set's share for ECDSA (mpc.pairs)."""
+        """Store the encrypted input for computing a share's pairwise ECDSA secrets (`mpc/pairs.py`)."""
         insert(self._database, "share_pairs", {"session_id": session_id, "sealed": b"", "pending": sealed})
 
     def pending_pairs(self, session_id: str) -> bytes:
-        """What `add_pending_pairs` stored; empty once they are finished."""
+        """Return what `add_pending_pairs` stored, or empty bytes once the pairwise secrets are finished."""
         sql = "SELECT pending FROM share_pairs WHERE session_id = ? AND pending IS NOT NULL"
         rows = self._database.rows(sql, (session_id,))
         return rows[0][0] if rows else b""
 
     def with_pending_pairs(self) -> list[ShareRecord]:
-        """Certified sets whose pairs are not finished."""
+        """Return the certified sets whose pairwise ECDSA secrets are not computed yet."""
         sql = "SELECT session_id FROM share_pairs WHERE pending IS NOT NULL"
         records = (self.of_session(session_id) for (session_id,) in self._database.rows(sql))
         return [record for record in records if record is not None and record.state == FINAL]
 
     def finish_pairs(self, session_id: str, sealed: bytes) -> None:
-        """Store the pairs in place of what they follow from; nothing for a set that was erased meanwhile."""
+        """Replace the pending data by the finished pairwise secrets. Do nothing if the set was erased
+        meanwhile.
+        """
         sql = "UPDATE share_pairs SET sealed = ?, pending = NULL WHERE session_id = ?"
         self._database.execute(sql, (sealed, session_id))
 
     def pairs(self, session_id: str) -> bytes:
-        """What `finish_pairs` stored; empty for a set without, or after a backup was restored (R30)."""
+        """Return a share's encrypted pairwise ECDSA secrets.
+
+        The result is empty if the set has none, or if the share was restored from a backup (R30).
+        """
         rows = self._database.rows("SELECT sealed FROM share_pairs WHERE session_id = ?", (session_id,))
         return rows[0][0] if rows else b""
 
@@ -112,15 +122,17 @@ class Shares:
         return self._where("1 = ?", 1)
 
     def final(self) -> list[ShareRecord]:
-        """Certified sets whose share is still here, retired ones too."""
+        """Return the certified sets whose share is not erased yet, including retired sets."""
         return self._where("state = ?", FINAL)
 
     def final_of(self, group_id: str) -> list[ShareRecord]:
-        """Those of one group."""
+        """Return one group's certified sets whose share is not erased yet, including retired sets."""
         return self._where("state = ? AND group_id = ?", FINAL, group_id)
 
     def epochs(self, limit: int) -> dict[str, int]:
-        """Group -> epoch of its newest certified set that is not about to be erased; at most `limit`."""
+        """Return the epoch of each group's newest certified set that is not retired, for at most `limit`
+        groups.
+        """
         rows = self._database.rows(
             "SELECT group_id, MAX(epoch) FROM share_sets WHERE state = ? AND erase_at = 0"
             " GROUP BY group_id ORDER BY group_id LIMIT ?",
@@ -129,7 +141,7 @@ class Shares:
         return {str(group_id): int(epoch) for group_id, epoch in rows}
 
     def active(self) -> list[ShareRecord]:
-        """The newest certified set of each group, unless it is retired (R3)."""
+        """Return the newest certified set of each group, unless that set is retired (R3)."""
         newest: dict[str, ShareRecord] = {}
         for record in self.final():
             known = newest.get(record.group_id)
@@ -155,10 +167,12 @@ class Shares:
             (FINAL, certificate, session_id),
         )
 
-    # erasure
+    # Erasure
 
     def retire(self, sets: Iterable[HeldSet], erase_at: int) -> None:
-        """Have the shares of these sets erased at that time, or sooner where that was said before."""
+        """Schedule the shares of these sets for erasure at `erase_at`. A set that is already scheduled keeps
+        its time.
+        """
         for each in sets:
             self._database.execute(
                 "UPDATE share_sets SET erase_at = ? WHERE session_id = ? AND erase_at = 0",
@@ -166,36 +180,39 @@ class Shares:
             )
 
     def end_waiting_by(self, latest: int) -> None:
-        """Have nothing that is to be erased wait longer than until then."""
+        """Move every scheduled erasure that is later than `latest` forward to that time."""
         self._database.execute("UPDATE share_sets SET erase_at = ? WHERE erase_at > ?", (latest, latest))
 
     def due(self, now: int) -> list[ShareRecord]:
-        """What is to be erased by now."""
+        """Return the sets whose scheduled time of erasure has come."""
         states = PREPARED, ACTIVATED, FINAL, ABANDONED
         return self._where("state IN (?, ?, ?, ?) AND erase_at > 0 AND erase_at <= ?", *states, now)
 
     def erase(self, session_id: str) -> None:
-        """Wipe the share and what goes with it; the certificate stays.
+        """Wipe a share and its pairwise secrets. The certificate stays.
 
-        SQLite overwrites the bytes (secure_delete) and Database.scrub empties the log that still has them.
-        Postgres keeps them in the dead row until a vacuum and in its log until that is recycled: its disk
-        must be encrypted, and its backups be let expire (docs/security.md).
+        SQLite overwrites the bytes (secure_delete), and `Database.scrub` empties the write-ahead log that
+        still has them. Postgres keeps them in the dead row until a vacuum, and in its WAL until that is
+        recycled. So its disk must be encrypted, and its backups must expire (docs/security.md).
         """
         self._database.execute(
             "UPDATE share_sets SET state = ?, sealed = ? WHERE session_id = ?", (ERASED, b"", session_id)
         )
         self._database.execute("DELETE FROM share_pairs WHERE session_id = ?", (session_id,))
 
-    # quarantine
+    # Quarantine
 
     def quarantine(self, vault_id: str) -> Quarantine | None:
+        """Return the oldest quarantine of the vault, or None if the node is not quarantined in it."""
         return next((each for each in self.quarantines() if each.vault_id == vault_id), None)
 
     def quarantines(self) -> list[Quarantine]:
         return select(self._database, Quarantine, "quarantine ORDER BY since, vault_id")
 
     def set_quarantine(self, quarantine: Quarantine) -> bool:
-        """True when it is news: nothing of that vault and role, and nothing so late, was missing before."""
+        """Store a quarantine. Return False if the vault and role already have one of the same or a later
+        epoch.
+        """
         return put(
             self._database,
             "quarantine",
@@ -206,11 +223,11 @@ class Shares:
         )
 
     def lift_quarantine(self, vault_id: str) -> bool:
-        """The operator ends it, knowing what became of the later set; False when there is none."""
+        """End a vault's quarantine at the operator's request. Return False if there was none."""
         return bool(self._database.execute("DELETE FROM quarantine WHERE vault_id = ?", (vault_id,)))
 
     def outgrow_quarantine(self, vault_id: str, role: str, epoch: int) -> None:
-        """A newer set than the one that was missing has come (R30)."""
+        """End a quarantine because the node has received a newer set than the missing one (R30)."""
         self._database.execute(
             "DELETE FROM quarantine WHERE vault_id = ? AND role = ? AND epoch < ?", (vault_id, role, epoch)
         )
@@ -221,8 +238,10 @@ class Shares:
 
 
 def share_place(record: ShareRecord, node_id: str, kind: str = "share") -> Place:
-    """Where a share belongs, or its "pairs": copied to another vault, group, epoch, domain, node or run it
-    does not open (R2)."""
+    """Return the associated data for encrypting a share or, with another `kind`, its pairwise secrets.
+
+    A record that is copied to another vault, group, epoch, domain, node or session does not decrypt (R2).
+    """
     return Place(
         kind, node_id, record.domain, record.vault_id, record.group_id, record.epoch, record.session_id
     )

@@ -10,8 +10,9 @@ from signers.store.rows import insert, select
 class SignedRequestRecord:
     """The result of checking the signed request that came with the intent of this digest.
 
-    problem: why it proves nothing, and then the fields after it are empty; message_hash: unique, so that one
-    signed request stands behind one intent; first_expired: 1 for a replacement of a request that had expired.
+    `problem` says why the signed request proves nothing; the fields after it are then empty. `message_hash`
+    is unique, so that a signed request can back only one intent. `first_expired` is 1 if the request replaces
+    one that had expired.
     """
 
     digest: str
@@ -33,7 +34,7 @@ class Binding:
 
 
 class SignedRequests:
-    """The signed requests and bindings of one node."""
+    """The `signed_requests` and `external_ids` tables."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -66,6 +67,7 @@ class SignedRequests:
         return [digest for (digest,) in rows]
 
     def binding(self, record: SignedRequestRecord) -> Binding | None:
+        """Return the payments to which the record's external id is bound, or None if it is not bound yet."""
         source = "external_ids WHERE requester = ? AND external_id = ?"
         return next(iter(select(self._database, Binding, source, record.requester, record.external_id)), None)
 

@@ -1,4 +1,7 @@
-"""For which slots (wire.slots) this node has signed: of all that comes for one, a chain takes one."""
+"""The nonces and coins for which this node has signed, stored as conflict keys (`wire/slots.py`).
+
+A chain executes only one of the transactions that share a conflict key.
+"""
 
 from collections.abc import Collection
 
@@ -8,20 +11,22 @@ from signers.store.rows import insert, select
 
 
 class Slots:
-    """Those of one node. digest: of a request, hex."""
+    """The `slots` table. Each row links a conflict key to the hex digest of a request."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def take(self, slots: Collection[str], digest: str) -> None:
-        """Note them, in the transaction before the first signature share goes out."""
+        """Record a request's conflict keys. Call this in the transaction before the first signature share is
+        sent.
+        """
         for slot in slots:
             insert(self._database, "slots", {"slot": slot, "digest": digest}, once=True)
 
     def taken(self, slots: Collection[str], digest: str) -> list[RequestRecord]:
-        """The other requests that this node has signed for one of these slots, oldest first."""
+        """Return the other requests that this node signed for one of these conflict keys, oldest first."""
         if not slots:
             return []
-        known = f"SELECT digest FROM slots WHERE slot IN ({', '.join('?' * len(slots))})"  # noqa: S608
-        source = f"requests WHERE digest <> ? AND digest IN ({known}) ORDER BY received_at, digest"
+        subquery = f"SELECT digest FROM slots WHERE slot IN ({', '.join('?' * len(slots))})"  # noqa: S608
+        source = f"requests WHERE digest <> ? AND digest IN ({subquery}) ORDER BY received_at, digest"
         return select(self._database, RequestRecord, source, digest, *slots)

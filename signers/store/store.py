@@ -1,7 +1,7 @@
-"""The node's own records: what it is, whom it trusts, what it decided, what it holds.
+"""The node's store, which gives access to all tables, with the settings, clock, identity and security log.
 
-Public facts are readable without the password; secrets are sealed (sealing.py). Everything that must not be
-forgotten is written before anything is sent (R23).
+Public data can be read without the password, and secrets are encrypted (`signers/store/sealing.py`).
+Everything that must not be forgotten is written before anything is sent (R23).
 """
 
 import time
@@ -43,12 +43,12 @@ from wire.canonical import canonical_bytes, parse_json
 from wire.identity import HolderCard
 from wire.policy import MAX_GRACE_MS
 
-# Setting: the latest time that this node has seen (R15).
+# This setting holds the latest time that this node has seen (R15).
 HIGH_WATER = "time_high_water"
-# Setting: deleted bytes may still lie in the database's files.
+# This setting is set while deleted secrets may still be in the database's files.
 _SCRUB = "scrub_pending"
-# A clock that is set back a little (leap second, time server) is carried over; the node then uses its
-# high-water mark.
+# The node tolerates a clock that steps back by this much (leap second, NTP), and uses its high-water mark
+# meanwhile.
 _TOLERATED_STEP_MS = 60_000
 _PERSIST_STEP_MS = 1_000
 MAX_LOG_ROWS = 10_000
@@ -56,7 +56,9 @@ MAX_LOG_ROWS = 10_000
 
 @dataclass(frozen=True)
 class LogEntry:
-    """A security event: time in Unix milliseconds, stable code, message without secrets."""
+    """An entry of the security log: a time in Unix milliseconds, a stable code, and a message without
+    secrets.
+    """
 
     time: int
     code: str
@@ -64,7 +66,7 @@ class LogEntry:
 
 
 class Store:
-    """One node's records over a Database, which it brings forward first (signers.store.schema)."""
+    """All tables of one node. Creating a store migrates its database (`signers/store/schema.py`)."""
 
     def __init__(self, database: Database) -> None:
         self.database = database
@@ -100,32 +102,37 @@ class Store:
     def close(self) -> None:
         self.database.close()
 
-    # settings
+    # Settings
 
     def setting(self, name: str) -> str:
-        """The value of a setting, "" when it was never set."""
+        """Return the value of a setting, or "" if it was never set."""
         rows = self.database.rows("SELECT value FROM settings WHERE name = ?", (name,))
         return str(rows[0][0]) if rows else ""
 
     def set_setting(self, name: str, value: str) -> None:
         put(self.database, "settings", "name", {"name": name, "value": value})
 
-    # deleted secrets
+    # Deleted secrets
 
     def scrub_later(self) -> None:
-        """Something secret was deleted, in the caller's transaction: its bytes are overwritten soon."""
+        """Record, in the caller's transaction, that a secret was deleted, so that `scrub` overwrites its
+        bytes.
+        """
         self.set_setting(_SCRUB, "1")
 
     def scrub(self) -> None:
+        """Overwrite the bytes of deleted secrets, if `scrub_later` has asked for that."""
         if self.setting(_SCRUB) and self.database.scrub():
             self.set_setting(_SCRUB, "")
 
-    # time
+    # Time
 
     def now(self) -> int:
-        """Unix milliseconds that never go back (R15).
+        """Return the current time in Unix milliseconds, but never an earlier one than the node has seen
+        (R15).
 
-        Raises NodeError clock_behind when the clock is far behind the latest time that the node has seen.
+        Raises NodeError clock_behind if the system clock is far behind the latest time that the node has
+        seen.
         """
         now, mark = clock(), self._mark()
         if now < mark - _TOLERATED_STEP_MS:
@@ -142,35 +149,37 @@ class Store:
         return now
 
     def _mark(self) -> int:
-        """The latest time that this node has seen."""
-        written = int(self.setting(HIGH_WATER) or 0)
-        # Another process of this node may have moved the mark; back only its operator does.
-        self._high_water = written if written < self._written else max(self._high_water, written)
-        self._written = written
+        """Return the high-water mark: the latest time that any process of this node has seen."""
+        stored = int(self.setting(HIGH_WATER) or 0)
+        # Another process of this node may have moved the mark. Only the operator's reset moves it back.
+        self._high_water = stored if stored < self._written else max(self._high_water, stored)
+        self._written = stored
         return self._high_water
 
     def reset_clock(self) -> None:
-        """The operator says that the clock is right: what was seen of a later time counts no more (R15)."""
+        """Reset the high-water mark to the system clock, because the operator confirms that the clock is
+        right (R15).
+        """
         now, mark = clock(), self._mark()
         with self.database.transaction():
             self.set_setting(HIGH_WATER, str(now))
             self.shares.end_waiting_by(now + MAX_GRACE_MS)
             self.log("clock_reset", f"the operator set the latest time seen back from {utc(mark)}")
 
-    # identity and keyring
+    # Identity and keyring
 
     @property
     def initialised(self) -> bool:
         return bool(self.database.rows("SELECT id FROM identity"))
 
     def card(self) -> HolderCard:
-        """The node's own card, public. Raises NodeError not_initialised."""
+        """Return the node's own holder card, which is public. Raises NodeError not_initialised."""
         return _card_of(self._identity_row()[1])
 
     def replace_card(self, card: HolderCard) -> None:
-        """Write the next version of the own card; the coordinator is given it (Outbox).
+        """Store the next version of the node's own card. The outbox then sends it to the coordinator.
 
-        Raises NodeError card_changed when another process did so first.
+        Raises NodeError card_changed if another process has changed the card first.
         """
         text, before = canonical_bytes(card.to_json()).decode(), self._identity_row()[1]
         if _card_of(before).version != card.version - 1 or not (
@@ -179,12 +188,12 @@ class Store:
             raise NodeError("card_changed", "the card was changed at the same time: look and try again")
 
     def sealed_identity(self) -> tuple[str, bytes]:
-        """Node id and sealed keys."""
+        """Return the node id and the encrypted identity keys."""
         node_id, _, sealed = self._identity_row()
         return node_id, sealed
 
     def create_identity(self, card: HolderCard, sealed: bytes, keyring: Keyring) -> None:
-        """Write identity and keyring together. Raises NodeError already_initialised."""
+        """Store a new node's identity and keyring atomically. Raises NodeError already_initialised."""
         with self.database.transaction():
             if self.initialised:
                 raise NodeError("already_initialised", "this folder already holds a node")
@@ -221,11 +230,13 @@ class Store:
             raise NodeError("not_initialised", "there is no node here yet: run init")
         return rows[0][0], rows[0][1], rows[0][2]
 
-    # log of security events
+    # Security log
 
     def log(self, code: str, message: str) -> None:
-        """Append an event; the oldest beyond MAX_LOG_ROWS go, so that a hostile coordinator cannot fill the
-        disk."""
+        """Append an event to the security log.
+
+        Only the newest `MAX_LOG_ROWS` entries are kept, so that a hostile coordinator cannot fill the disk.
+        """
         entry = LogEntry(clock(), code, plain(message, 2000))
         insert(self.database, "log", vars(entry))
         self.database.execute("DELETE FROM log WHERE id <= (SELECT MAX(id) FROM log) - ?", (MAX_LOG_ROWS,))
@@ -235,11 +246,15 @@ class Store:
 
 
 def clock() -> int:
-    """Unix milliseconds as this machine has them; for what may be done behind the latest time seen (R15)."""
+    """Return the system time in Unix milliseconds, for work that is allowed even while the clock is behind
+    (R15).
+    """
     return time.time_ns() // 1_000_000
 
 
 @lru_cache(maxsize=8)
 def _card_of(text: str) -> HolderCard:
-    """Kept, since reading a card checks its signature and the node's own is read at every call."""
+    """Parse a card. The result is cached, because parsing verifies a signature and every sync reads the
+    node's card.
+    """
     return HolderCard.from_json(parse_json(text.encode()))

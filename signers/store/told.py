@@ -1,4 +1,4 @@
-"""What this node wrote to its holder, and how often a code of it was tried (R33)."""
+"""The delivery state of notifications to the holder, and the attempts at their confirmation codes (R33)."""
 
 from dataclasses import dataclass
 
@@ -6,17 +6,18 @@ from signers.store.database import Database
 from signers.store.requests import ASK, OPEN, PEER, RULE, RequestRecord
 from signers.store.rows import insert, select
 
-# Of 1,000,000 codes, for one request.
+# A request allows this many guesses at its code, of 1,000,000 possible codes.
 MAX_TRIES = 3
 
 
 @dataclass(frozen=True)
 class Letter:
-    """What the holder is told of a request.
+    """The delivery state of one notification. `digest` is the request's digest, or the key of a notice.
 
-    sent_at: Unix milliseconds, 0 while it has not gone out; due_at: before then it is not tried again;
-    failures: how often it did not go out; tries: how many codes were typed; answer: what to say of the last
-    one, "" for nothing; answered: 1 once that was handed in.
+    `sent_at` is in Unix milliseconds, or 0 if the notification is not sent yet. `due_at` is the earliest time
+    for a retry, and `failures` counts the failed deliveries. `tries` counts the codes that were typed.
+    `answer` is the feedback on the last code, or "", and `answered` is 1 once the coordinator has that
+    feedback.
     """
 
     digest: str
@@ -29,17 +30,17 @@ class Letter:
 
 
 class Letters:
-    """Those of one node, at most one for each request."""
+    """The `letters` table, which has at most one notification for each request or notice."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def get(self, digest: str) -> Letter:
-        """Of a request about which nothing was written yet: an empty one."""
+        """Return the delivery state for a request, or an empty record if no delivery was attempted yet."""
         return next(iter(select(self._database, Letter, "letters WHERE digest = ?", digest)), Letter(digest))
 
     def next_due(self, now: int) -> RequestRecord | None:
-        """The oldest request that waits for its holder, about which nothing was written yet."""
+        """Return the oldest request that waits for the holder and whose notification is due, or None."""
         source = """requests WHERE verdict = ? AND state = ?
             AND NOT EXISTS (SELECT 1 FROM decisions WHERE decisions.digest = requests.digest
                 AND origin NOT IN (?, ?))
@@ -49,7 +50,9 @@ class Letters:
         return next(iter(select(self._database, RequestRecord, source, ASK, OPEN, PEER, RULE, now)), None)
 
     def sent_since(self, time: int) -> int:
-        """Return how many notifications about waiting requests were sent. Notices have their own budgets."""
+        """Return how many notifications about waiting requests were sent after `time`. Notices are not
+        counted.
+        """
         sql = "SELECT COUNT(*) FROM letters WHERE sent_at > ? AND digest NOT LIKE ?"
         return int(self._database.rows(sql, (time, "% %"))[0][0])
 
@@ -58,22 +61,26 @@ class Letters:
         self._database.execute("UPDATE letters SET sent_at = ? WHERE digest = ?", (time, digest))
 
     def failed(self, digest: str, due_at: int) -> None:
+        """Count a failed delivery, and schedule the retry for `due_at`."""
         self._begin(digest)
         sql = "UPDATE letters SET failures = failures + 1, due_at = ? WHERE digest = ?"
         self._database.execute(sql, (due_at, digest))
 
     def use_try(self, digest: str) -> bool:
-        """Count a code before it is looked at, so that no crash gives one more; False when none is left."""
+        """Use up one attempt at the confirmation code. Return False if none is left, or if no code was sent.
+
+        Call this before comparing the code, so that a crash cannot give an extra attempt.
+        """
         sql = "UPDATE letters SET tries = tries + 1 WHERE digest = ? AND sent_at > 0 AND tries < ?"
         return self._database.execute(sql, (digest, MAX_TRIES)) == 1
 
     def answer(self, digest: str, text: str) -> None:
-        """What the coordinator is to show of the last code."""
+        """Store the feedback on the last typed code, for the coordinator to show to the holder."""
         self._database.execute("UPDATE letters SET answer = ?, answered = 0 WHERE digest = ?", (text, digest))
 
     def _begin(self, digest: str) -> None:
         insert(self._database, "letters", vars(Letter(digest)), once=True)
 
 
-# As which an answer is handed in.
+# The feedback on a code is sent to the coordinator as a refusal with this code.
 WRONG_CODE = "wrong_code"

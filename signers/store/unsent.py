@@ -1,7 +1,8 @@
-"""What this node has written down and its coordinator has not confirmed: one way to find it and tick it off.
+"""The node's transactional outbox: stored rows whose receipt the coordinator has not confirmed yet.
 
-The mark stands in the row of the fact, so it is written and deleted with it (R23). Release 0.1.0 reads and
-sets the same marks: what waits is delivered by whichever program runs next (docs/upgrading.md).
+The delivery flag is a column of the row itself, so it is written and deleted with the row (R23). Release
+0.1.0 reads and sets the same flags, so whichever release runs next delivers what is waiting
+(docs/upgrading.md).
 """
 
 from collections.abc import Iterable
@@ -16,10 +17,11 @@ from wire.approval import APPROVE
 
 @dataclass(frozen=True, eq=False)
 class Kind:
-    """Rows of a table whose column `mark` is 0 until the coordinator has them.
+    """A kind of outbox item: the rows of `table` whose column `mark` is 0 until the coordinator has them.
 
-    key: the columns that must still be as they were sent for the mark to be set; body: the others that are
-    sent; matters: SQL, while a row is worth sending.
+    The columns in `key` must still have the values that were sent for the flag to be set. `body` names the
+    other columns that are sent. `matters` is an SQL condition that is true while a row is still worth
+    sending.
     """
 
     table: str
@@ -31,6 +33,7 @@ class Kind:
 
     @property
     def source(self) -> str:
+        """Return the FROM and WHERE clauses that select the undelivered rows."""
         return f"FROM {self.table} WHERE {self.mark} = 0 AND {self.matters}"
 
 
@@ -49,7 +52,7 @@ REFUSAL = Kind(
     f"verdict = '{REFUSED}' AND state = '{OPEN}'",
     mark="refusal_sent",
 )
-# What is said of the last code that the holder typed (R33).
+# This is the feedback on the last confirmation code that the holder typed (R33).
 ANSWER = Kind("letters", ("digest", "answer"), (), "digest", IS_OPEN, mark="answered")
 MESSAGE = Kind(
     "outgoing",
@@ -73,7 +76,7 @@ INTRODUCTION = Kind(
 
 @dataclass(frozen=True)
 class Item:
-    """One thing to say: the values of the columns that its kind names."""
+    """One item to send to the coordinator: the values of the columns that its kind names."""
 
     kind: Kind
     key: Row
@@ -81,44 +84,57 @@ class Item:
 
 
 class Unsent:
-    """All of one node."""
+    """The undelivered items in all tables of one node."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
-        # What the coordinator has, and of which this is not written down yet.
+        # These decisions have been delivered, but their flags are not written to the database yet.
         self._taken: set[Item] = set()
 
     def of(self, kind: Kind) -> list[Item]:
+        """Return the undelivered items of one kind."""
         rows = self._database.rows(
             f"SELECT {', '.join(kind.key + kind.body)} {kind.source} ORDER BY {kind.order}"
         )
-        found = (Item(kind, row[: len(kind.key)], row[len(kind.key) :]) for row in rows)
-        return [each for each in found if each not in self._taken]
+        items = (Item(kind, row[: len(kind.key)], row[len(kind.key) :]) for row in rows)
+        return [item for item in items if item not in self._taken]
 
     def among(self, kinds: tuple[Kind, ...]) -> list[Item]:
-        """Those of several kinds; one question where nothing waits."""
-        (waits,) = self._database.rows(_which_wait(kinds))
-        return [item for kind, some in zip(kinds, waits, strict=True) if some for item in self.of(kind)]
+        """Return the undelivered items of several kinds. This takes a single query if there are none."""
+        (has_items_by_kind,) = self._database.rows(_which_wait(kinds))
+        return [
+            item
+            for kind, has_items in zip(kinds, has_items_by_kind, strict=True)
+            if has_items
+            for item in self.of(kind)
+        ]
 
     def taken(self, items: Iterable[Item]) -> None:
-        """The coordinator has these. Decisions alone get no commit of their own: forgotten in a crash before
-        `note`, they are only said again."""
+        """Mark items as delivered.
+
+        If all items are decisions, their flags are written later by `note`, which saves a commit. After a
+        crash before that, the decisions are merely sent again.
+        """
         items = list(items)
-        self._taken.update(each for each in items if each.kind is DECISION)
-        if others := [each for each in items if each.kind is not DECISION]:
+        self._taken.update(item for item in items if item.kind is DECISION)
+        if others := [item for item in items if item.kind is not DECISION]:
             with self._database.transaction():
                 self.note()
-                for each in others:
-                    self._mark(each)
+                for item in others:
+                    self._mark(item)
 
     def note(self) -> None:
-        """Write down the decisions that were taken, with what else is written."""
+        """Write the deferred delivery flags of decisions, in the caller's transaction if there is one."""
         while self._taken:
             self._mark(self._taken.pop())
 
     def again(self) -> None:
-        """Hand in once more what was said about open requests, but no approval of what is refused now, and no
-        refusal of one that this node took part in after all."""
+        """Mark this node's decisions and refusals on open requests as undelivered, so that they are sent
+        again.
+
+        This skips the approval of a request that is now refused, and the refusal of a request in which the
+        node has taken part after all.
+        """
         self.note()
         self._database.execute(
             f"""UPDATE decisions SET delivered = 0 WHERE {DECISION.matters} AND (decision <> ?
@@ -138,4 +154,5 @@ class Unsent:
 
 @cache
 def _which_wait(kinds: tuple[Kind, ...]) -> str:
+    """Return a query that tells for each kind whether it has undelivered rows."""
     return "SELECT " + ", ".join(f"EXISTS (SELECT 1 {kind.source})" for kind in kinds)

@@ -1,1 +1,1 @@
-"""What a node does for vaults: it judges requests, runs ceremonies, signs, settles what became of shares."""
+"""The node's workflow for vaults: it decides on requests, runs ceremonies, signs, and manages share sets."""

@@ -1,4 +1,4 @@
-"""One ceremony as this node sees it, and how its state and messages are kept (R23)."""
+"""The in-memory state of ceremonies that create shares, and the storage of their state and messages (R23)."""
 
 from dataclasses import dataclass
 
@@ -23,10 +23,10 @@ from wire.session import dealing_source, session_context
 
 @dataclass
 class Ceremony:
-    """What a ceremony needs in memory; rebuilt from the store after a restart.
+    """The in-memory state of one ceremony. It is rebuilt from the store after a restart.
 
-    source: certificate of the set that deals, None in KeyGen and Import; index: this node's participant
-    index.
+    `source` is the certificate of the share set that deals, or None in a KeyGen or an Import. `index` is this
+    node's participant index.
     """
 
     intent: Intent
@@ -39,17 +39,17 @@ class Ceremony:
 
     @property
     def receives(self) -> bool:
-        """Whether this node gets a share of the new set; a pure dealer does not."""
+        """Return whether this node receives a share of the new set. A node that only deals does not."""
         return self.index in self.context.receiver_indices
 
     @property
     def deals(self) -> bool:
-        """Whether this node deals a share that it holds."""
+        """Return whether this node is one of the dealers."""
         return any(dealer.index == self.index for dealer in self.context.dealers)
 
     @property
     def start_from(self) -> Source:
-        """What the dealing starts from."""
+        """Return the source of the key to deal: a new key, an imported key or a share set."""
         return dealing_source(self.intent, self.source)
 
     def roster(self) -> Roster:
@@ -57,20 +57,20 @@ class Ceremony:
         return Roster(frozenset(ids), frozenset(ids[: self.context.receivers]))
 
     def verify_key(self, node_id: str) -> bytes | None:
-        """The certified or pinned key of a participant, None for others."""
+        """Return the certified or pinned signing key of a participant, or None for any other node."""
         return next((each.verify_key for each in self.context.participants if each.node_id == node_id), None)
 
 
 def index_of(context: SessionContext, node_id: str) -> int:
-    """The participant index of a node. Raises SessionAbort."""
-    for each in context.participants:
-        if each.node_id == node_id:
-            return each.index
+    """Return the participant index of a node. Raises SessionAbort if the node is not a participant."""
+    for participant in context.participants:
+        if participant.node_id == node_id:
+            return participant.index
     raise SessionAbort("not_a_participant", "this node neither deals nor receives in this session")
 
 
 class VaultCeremonies:
-    """The ceremonies of one unlocked node, in memory and in its store."""
+    """The ceremonies of one unlocked node: a cache in memory, backed by the encrypted state in the store."""
 
     def __init__(self, store: Store, identity: Identity, data_key: DataKey) -> None:
         self._store = store
@@ -79,7 +79,10 @@ class VaultCeremonies:
         self._live: dict[str, Ceremony] = {}
 
     def of(self, record: SessionRecord) -> Ceremony:
-        """Raises NodeError request_missing or source_missing."""
+        """Return the ceremony of a stored session, and rebuild it if it is not cached.
+
+        Raises NodeError: request_missing, source_missing.
+        """
         ceremony = self._live.get(record.session_id)
         if ceremony is None:
             ceremony = self._live[record.session_id] = self._rebuild(record)
@@ -119,9 +122,10 @@ class VaultCeremonies:
         return source
 
     def stage(self, record: SessionRecord) -> str:
-        """How far this node is bound: a state of its set, "" before it signed `prepared`.
+        """Return how far this node has committed itself: the state of its set, or "" before it has signed
+        `prepared`.
 
-        A pure dealer has no set, but its two signatures bind it as much.
+        A node that only deals has no set, but its `prepared` and `activated` signatures bind it just as much.
         """
         held = self._store.shares.of_session(record.session_id)
         if held is not None:
@@ -131,32 +135,43 @@ class VaultCeremonies:
         return PREPARED if record.round == ROUND_PREPARED else ACTIVATED
 
     def to_abandon(self, ceremony: Ceremony) -> list[str]:
-        """Sessions that conflict with a new attempt and that this node is free to leave (R26)."""
+        """Return the ids of the sessions that conflict with a new attempt and that this node may abandon
+        (R26).
+        """
         target = ceremony.intent.target
         held = self._store.shares.of_group(target.group_id)
-        found = [each.session_id for each in set_rules.to_abandon(held, target.group_id, target.epoch)]
-        return found + self._dealt(ceremony, PREPARED)
+        session_ids = [
+            share_set.session_id for share_set in set_rules.to_abandon(held, target.group_id, target.epoch)
+        ]
+        return session_ids + self._dealt(ceremony, PREPARED)
 
     def to_be_void(self, ceremony: Ceremony) -> list[str]:
-        """Sessions that conflict with a new attempt and in which this node signed `activated` (R26)."""
+        """Return the ids of the sessions that conflict with a new attempt and that this node has activated
+        (R26).
+        """
         target = ceremony.intent.target
         held = self._store.shares.of_group(target.group_id)
-        found = [each.session_id for each in set_rules.must_be_void(held, target.group_id, target.epoch)]
-        return found + self._dealt(ceremony, ACTIVATED)
+        session_ids = [
+            share_set.session_id for share_set in set_rules.must_be_void(held, target.group_id, target.epoch)
+        ]
+        return session_ids + self._dealt(ceremony, ACTIVATED)
 
     def _dealt(self, ceremony: Ceremony, stage: str) -> list[str]:
-        """Conflicting sessions in which this node only deals: it has no set, and the receivers wait for its
-        word as for anybody's."""
-        target, found = ceremony.intent.target, []
+        """Return the ids of the conflicting sessions at `stage` in which this node only deals.
+
+        The node has no share set for them, but the receivers wait for its signatures as for any other
+        participant's.
+        """
+        target, session_ids = ceremony.intent.target, []
         for record in self._store.sessions.going_on():
             other = self.of(record)
             group_id, epoch = other.intent.target.group_id, other.context.epoch
             conflicts = group_id == target.group_id and epoch >= target.epoch
             if conflicts and not other.receives and self.stage(record) == stage:
-                found.append(record.session_id)
-        return found
+                session_ids.append(record.session_id)
+        return session_ids
 
-    # state
+    # Protocol state
 
     def _place(self, ceremony: Ceremony) -> Place:
         intent, context = ceremony.intent, ceremony.context
@@ -171,11 +186,15 @@ class VaultCeremonies:
         )
 
     def seal(self, ceremony: Ceremony, machine: Dealing) -> bytes:
-        # A finished machine has no state left; its result is the share and the certificate.
+        """Return the encrypted protocol state to store, or empty bytes if the protocol has finished."""
+        # A finished machine has no state left. Its results are the share and the certificate.
         return b"" if machine.finished else self._data_key.seal(self._place(ceremony), machine.to_bytes())
 
     def machine(self, record: SessionRecord, ceremony: Ceremony) -> Dealing:
-        """The running protocol. Raises NodeError (see DataKey.open) and what Dealing.from_bytes raises."""
+        """Return the ceremony's protocol state machine, and decrypt it from the store if it is not in memory.
+
+        Raises NodeError as `DataKey.open` does, and the errors of `Dealing.from_bytes`.
+        """
         if ceremony.machine is None:
             state = self._data_key.open(self._place(ceremony), record.sealed)
             ceremony.machine = Dealing.from_bytes(
@@ -183,17 +202,20 @@ class VaultCeremonies:
             )
         return ceremony.machine
 
-    # messages
+    # Messages
 
     def talk(self, ceremony: Ceremony) -> Talk:
-        """All goes to everybody: the protocol itself seals what is for one."""
+        """Return the object that signs and verifies the ceremony's envelopes.
+
+        All messages are broadcast: the protocol itself encrypts the parts that are for one recipient.
+        """
         context = ceremony.context
         return Talk(
             context.session_id(), context.protocol, keys_of(context), ceremony.index, self._identity.sign
         )
 
     def queue(self, session_id: str, ceremony: Ceremony, step: Step) -> None:
-        """Sign a step's messages and keep them for delivery, in the caller's transaction."""
+        """Sign the messages of a protocol step and store them for delivery, in the caller's transaction."""
         for message in step.outgoing:
-            said = self.talk(ceremony).say(message.round, BROADCAST, message.body)
-            self._store.sessions.queue(session_id, said)
+            envelope = self.talk(ceremony).say(message.round, BROADCAST, message.body)
+            self._store.sessions.queue(session_id, envelope)

@@ -1,4 +1,4 @@
-"""How a node writes to its own holder: over an address that the coordinator does not know (R33)."""
+"""The delivery of notifications to the holder, at an address that the coordinator does not know (R33)."""
 
 import logging
 from collections.abc import Callable
@@ -14,11 +14,11 @@ _TIMEOUT_S = 20.0
 
 
 def sender(address: str) -> Callable[[str], None]:
-    """What sends a text there.
+    """Return a function that sends a text to `address`, and that raises NodeError not_sent if it fails.
 
-    https://... gets it as the body of a POST, which is what ntfy takes; any other address is one of
-    apprise's, such as mailtos://.... Neither the address nor what it answers is ever shown: there may be a
-    password in it. The sender raises NodeError not_sent. Raises NodeError: bad_channel, apprise_missing.
+    An https:// address gets the text as the body of a POST request, as ntfy expects. Any other address, such
+    as mailtos://..., is handled by apprise. The address and its responses are never shown, because they may
+    contain a password. Raises NodeError: bad_channel, apprise_missing.
     """
     try:
         scheme = urlsplit(address).scheme.lower()
@@ -35,7 +35,7 @@ def sender(address: str) -> Callable[[str], None]:
     except ImportError:
         line = product.install_line("apprise")
         raise NodeError("apprise_missing", f"{scheme}:// needs one more package: {line}") from None
-    # It logs addresses.
+    # apprise logs addresses, which may contain passwords.
     logging.getLogger("apprise").setLevel(logging.CRITICAL)
     service = Apprise()
     if not service.add(address):
@@ -49,19 +49,20 @@ def sender(address: str) -> Callable[[str], None]:
 
 
 def trial(node_id: str) -> str:
-    """What goes there first, before it is believed to reach the holder alone."""
+    """Return the test message for a new address, so that the holder can confirm who receives it."""
     return f"Node {node_id} will write here when a request waits for you."
 
 
 def _post(address: str, text: str) -> None:
     headers = {"Content-Type": "text/plain; charset=utf-8"}
     try:
-        # A new connection: a server may close an idle one just as it is reused.
+        # Each notification uses a new connection, because a server may close an idle one just as it is
+        # reused.
         with urllib3.PoolManager(retries=False) as pool:
-            answer = pool.request(
+            response = pool.request(
                 "POST", address, body=text.encode(), headers=headers, timeout=_TIMEOUT_S, redirect=False
             )
     except (urllib3.exceptions.HTTPError, ValueError) as error:
         raise NodeError("not_sent", f"no answer ({type(error).__name__})") from None
-    if not 200 <= answer.status < 300:
-        raise NodeError("not_sent", f"the answer was {answer.status}")
+    if not 200 <= response.status < 300:
+        raise NodeError("not_sent", f"the answer was {response.status}")

@@ -1,4 +1,4 @@
-"""What the node makes of each request: its verdict, and what rule or operator decide (R11, R13)."""
+"""The node's verdict on each request, and the decisions of its rules or its holder (R11, R13)."""
 
 import logging
 from collections.abc import Callable
@@ -45,7 +45,7 @@ _UNREAD = Documents("", "", "", "", "")
 
 
 class Decisions:
-    """The verdicts and decisions of one unlocked node."""
+    """The service that checks requests, stores the verdicts, and signs this node's decisions."""
 
     def __init__(
         self, store: Store, identity: Identity, checks: Checks, runner: Runner, introducing: Introducing
@@ -57,19 +57,19 @@ class Decisions:
         self._introducing = introducing
         self._seen: object = None
 
-    # the operator
+    # The holder's decisions
 
     def check(self, record: RequestRecord, policy: Policy) -> CheckedRequest:
-        """Every check once more, now. Raises Refusal."""
+        """Run all checks on a stored request again, with the current rules and time. Raises Refusal."""
         if not record.intent:
-            raise Refusal(record.code, record.message)  # its text could not be read, and was not kept
+            raise Refusal(record.code, record.message)  # Its text was malformed and is not stored.
         self._bind(record.documents())
         checked = self._checks.request(record.documents(), policy)
         self._checks.keep_rejections(checked.manifest, checked.source_manifest, checked.digest)
         return checked
 
     def approve(self, record: RequestRecord, policy: Policy) -> Approval:
-        """The operator approves. Raises Refusal."""
+        """Check a request again, then sign and store the operator's approval. Raises Refusal."""
         checked = self.check(record, policy)
         if not checked.voter:
             raise Refusal("no_vote", "this node is only told of this request: there is nothing to approve")
@@ -77,12 +77,14 @@ class Decisions:
         with contained():
             describe(standing.shown(self._store, record))
         with self._store.database.transaction():
-            # A refusal that the operator has put right since is not reported any more.
+            # If the operator has fixed the cause of an earlier refusal, that refusal is no longer reported.
             self._store.requests.save(replace(record, verdict=ASK, code="", message=""))
             return self._approve(checked, OPERATOR)
 
     def follow(self, record: RequestRecord, policy: Policy) -> bool:
-        """Approve because a passkey of this holder did, where the rules let it decide alone (R10)."""
+        """Approve a request on the holder's passkey vote, if the rules accept that alone. Return whether they
+        do (R10).
+        """
         try:
             checked = self.check(record, policy)
         except Refusal as refusal:
@@ -97,22 +99,26 @@ class Decisions:
         return True
 
     def approve_by_code(self, checked: CheckedRequest) -> None:
-        """The holder's passkey has approved, with a code that this node wrote to its holder (R33)."""
+        """Approve a request that the holder has confirmed with a passkey and this node's confirmation code
+        (R33).
+        """
         self._approve(checked, CODE)
 
     def reject(self, record: RequestRecord, reason: str) -> Approval:
-        """The operator rejects: ends the request, and binds this node at once and for ever (R13), whatever
-        state the request is in."""
+        """Sign and store the holder's rejection, and abort the request's ceremonies.
+
+        A rejection ends the request in whatever state it is, and binds this node at once and for ever (R13).
+        """
         decision = self._take_back(record, REJECT, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
-            said = "the operator of this node rejected the request"
-            self._store.requests.refuse(record.digest, "rejected", said)
+            message = "the operator of this node rejected the request"
+            self._store.requests.refuse(record.digest, "rejected", message)
             self._runner.reject(record.digest, reason)
         return decision
 
     def withdraw(self, record: RequestRecord, reason: str) -> Approval:
-        """The operator takes the approval back: this node never takes part (R13), others may go on.
+        """Withdraw this node's approval. The node then never takes part, but the others may continue (R13).
 
         Raises NodeError nothing_to_withdraw.
         """
@@ -122,12 +128,13 @@ class Decisions:
         decision = self._take_back(record, WITHDRAW, reason)
         with self._store.database.transaction():
             self._store.requests.add_decision(decision, OPERATOR)
-            said = "the operator of this node has taken its approval back"
-            self._store.requests.refuse(record.digest, "withdrawn", said)
+            message = "the operator of this node has taken its approval back"
+            self._store.requests.refuse(record.digest, "withdrawn", message)
             self._runner.withdrawn(record.digest)
         return decision
 
     def _take_back(self, record: RequestRecord, decision: str, reason: str) -> Approval:
+        """Return a signed rejection or withdrawal of the request."""
         return Approval(
             digest=bytes.fromhex(record.digest),
             decision=decision,
@@ -136,45 +143,52 @@ class Decisions:
             reason=plain(reason, _MAX_REASON),
         ).signed_by(self._identity.sign)
 
-    # what the coordinator shows
+    # Requests that the coordinator presents
 
     def consider(
-        self, documents: Documents, policy: Policy, approved: Callable[[CheckedRequest], None] | None = None
+        self,
+        documents: Documents,
+        policy: Policy,
+        on_approved: Callable[[CheckedRequest], None] | None = None,
     ) -> bool:
-        """Judge a request that is shown for the first time; False when it is known or there is no room.
+        """Check and store a request that the coordinator presents, and approve it if a rule says so.
 
-        approved: gets what a rule has just approved.
+        Return False if the request is already known, or if too many requests are open. `on_approved` is
+        called with a request that a rule has just approved.
         """
-        known = self._store.requests.get(documents.digest)
-        if known is not None and known.manifest:
-            self._shown_again(known)
+        stored = self._store.requests.get(documents.digest)
+        if stored is not None and stored.manifest:
+            self._shown_again(stored)
             return False
-        if known is None and not self._room():
+        if stored is None and not self._room():
             return False
         checked = self._judge(documents, policy)
-        if checked is not None and approved is not None:
-            approved(checked)
+        if checked is not None and on_approved is not None:
+            on_approved(checked)
         return True
 
-    def _shown_again(self, known: RequestRecord) -> None:
-        """Its coordinator has closed it and shows it as open: the database there went back to an old dump.
+    def _shown_again(self, record: RequestRecord) -> None:
+        """Reopen a closed request that the coordinator presents as open, as after a restore from an old dump.
 
-        The coordinator is asked about it again, or it would show it in every answer. What has ended for good
-        this node does not begin anew (R13).
+        The node must list the request as known again, or the coordinator would present it in every response.
+        A request that has ended for good is refused and never starts again (R13).
         """
-        if known.state == OPEN:
+        if record.state == OPEN:
             return
-        # What the coordinator has lost and this node can prove it takes back (signers.vault.handing_back).
-        comes_back = known.state in MAY_REOPEN or known.digest in self._store.history.digests()
+        # The coordinator gets back the lost requests that this node can prove
+        # (`signers/vault/handing_back.py`).
+        may_run_again = record.state in MAY_REOPEN or record.digest in self._store.history.digests()
         with self._store.database.transaction():
-            self._store.requests.open_again(known.digest)
-            if not comes_back and known.verdict != NOTICE:
-                said = f"this request has ended ({known.state}) and is shown as open again: make a new one"
-                self._store.requests.refuse(known.digest, ENDED, said)
+            self._store.requests.open_again(record.digest)
+            if not may_run_again and record.verdict != NOTICE:
+                message = (
+                    f"this request has ended ({record.state}) and is shown as open again: make a new one"
+                )
+                self._store.requests.refuse(record.digest, ENDED, message)
             self._store.unsent.again()
 
     def refuse(self, digest: str, refusal: Refusal) -> None:
-        """Take no part in a ceremony that should start, and say so."""
+        """Log a refusal to take part in a request, and store it so that it is reported to the coordinator."""
         _log_refusal(digest, refusal)
         self._store.log(refusal.code, f"request {digest}: {refusal.message}")
         if self._store.requests.get(digest) is not None:
@@ -183,31 +197,36 @@ class Decisions:
             self._save(digest, _UNREAD, REFUSED, refusal)
 
     def review(self, policy: Policy) -> None:
-        """Judge refused requests again when rules, pins or anchors have changed, or their time has come."""
+        """Check refused requests again if rules, pins, anchors or other inputs have changed, or a wait has
+        ended.
+        """
         store = self._store
-        kept = (store.pins, store.anchors, store.freezes, store.introductions, store.pending_changes)
-        seen = (policy, *(each.revision() for each in kept))
-        changed, self._seen = seen != self._seen, seen
+        tables = (store.pins, store.anchors, store.freezes, store.introductions, store.pending_changes)
+        inputs = (policy, *(each.revision() for each in tables))
+        changed, self._seen = inputs != self._seen, inputs
         if not self._store.requests.any_refused():
             return
-        # The coordinator hears of a refusal before that is taken back, or it would start the request again.
-        unsaid = {each.key[0] for each in self._store.unsent.of(REFUSAL)}
+        # The coordinator must receive a refusal before the node revises it, or it would start the request
+        # again.
+        unreported = {each.key[0] for each in self._store.unsent.of(REFUSAL)}
         for record in self._store.requests.all():
             if record.verdict != REFUSED or not record.manifest or record.attempt or record.code == ENDED:
                 continue
-            waits = record.code in WAITING and record.digest not in unsaid
-            if changed or (waits and self._checks.is_due(record, policy)):
+            is_temporary = record.code in WAITING and record.digest not in unreported
+            if changed or (is_temporary and self._checks.is_due(record, policy)):
                 self._judge(record.documents(), policy)
 
     def _room(self) -> bool:
-        """Whether another request may be stored: a hostile coordinator must not fill the disk."""
+        """Return whether another request may be stored. A hostile coordinator must not be able to fill the
+        disk.
+        """
         if self._store.requests.fewer_than(MAX_OPEN_REQUESTS, MAX_KEPT_BYTES):
             return True
         log.warning("event=too_many_requests limit=%d bytes=%d", MAX_OPEN_REQUESTS, MAX_KEPT_BYTES)
         return False
 
     def _judge(self, documents: Documents, policy: Policy) -> CheckedRequest | None:
-        """Returns what a rule has approved by this."""
+        """Check a request and store the verdict. Return the checked request if a rule just approved it."""
         digest = documents.digest
         own = self._store.requests.own_decision(digest, self._identity.node_id)
         try:
@@ -215,9 +234,13 @@ class Decisions:
             checked = self._checks.request(documents, policy)
             if own is not None and own.decision == REJECT:
                 raise Refusal("rejected", "the operator of this node rejected the request")  # R13
-            shown = readable_decisions(documents.decisions)
+            presented = readable_decisions(documents.decisions)
             self._checks.keep_rejections(
-                checked.manifest, checked.source_manifest, checked.digest, shown.by_node, shown.by_passkey
+                checked.manifest,
+                checked.source_manifest,
+                checked.digest,
+                presented.by_node,
+                presented.by_passkey,
             )
         except Refusal as refusal:
             self._store.log(refusal.code, f"request {digest}: {refusal.message}")
@@ -225,7 +248,7 @@ class Decisions:
             _log_refusal(digest, refusal)
             self._notify(digest)
             if refusal.code == UNPINNED:
-                # Of some of the new members others may need this node's word.
+                # Other nodes may still need this node's introductions of the new members that it has pinned.
                 self._introducing.consider(documents)
             return None
         verdict = NOTICE if not checked.voter else AUTO if checked.automatic else ASK
@@ -265,7 +288,7 @@ class Decisions:
             )
 
     def _notify(self, digest: str) -> None:
-        """Queue a notice if the holder must hear of a request that asks for no approval now (R17)."""
+        """Queue a notice if the holder must learn of a request that asks for no approval now (R17)."""
         record = self._store.requests.get(digest)
         if record is None or not record.manifest:
             return
@@ -278,15 +301,18 @@ class Decisions:
         return any(share.vault_id == vault_id for share in self._store.shares.active())
 
     def _approve(self, checked: CheckedRequest, origin: str) -> Approval:
-        known = self._store.requests.own_decision(checked.digest.hex(), self._identity.node_id)
-        if known is not None:
+        """Sign and store this node's approval with its `origin`. If the node has already decided, return that
+        decision.
+        """
+        existing = self._store.requests.own_decision(checked.digest.hex(), self._identity.node_id)
+        if existing is not None:
             self._store.requests.take_over(checked.digest.hex(), self._identity.node_id, origin)
-            return known
+            return existing
         approval = Approval(
             digest=checked.digest,
             decision=APPROVE,
             node_id=self._identity.node_id,
-            # A clock that is a little slow must not make an approval older than the request.
+            # A slow clock must not make an approval older than the request.
             time=max(self._store.now(), checked.intent.not_before),
         ).signed_by(self._identity.sign)
         with self._store.database.transaction():
@@ -297,38 +323,40 @@ class Decisions:
         return approval
 
     def _restrict(self, intent: Intent) -> None:
-        """Hold this node to a governance change from the moment of its approval (signers.checks.pending)."""
+        """Restrict this node by a governance change from the moment of its approval
+        (`signers/checks/pending.py`).
+        """
         record = self._store.requests.get(intent.digest().hex())
         anchor = self._checks.anchor(intent)
         self._store.pending_changes.add(intent, record.new_policy if record else "", anchor.main_group_id)
 
     def _save(self, digest: str, documents: Documents, verdict: str, refusal: Refusal | None = None) -> None:
-        """Keep a request and what this node makes of it."""
-        known = self._store.requests.get(digest)
-        kept, request_id, vault_id, group_id = documents, "", "", ""
+        """Store a request with this node's verdict on it."""
+        existing = self._store.requests.get(digest)
+        to_store, request_id, vault_id, group_id = documents, "", "", ""
         try:
             with contained():
                 intent = Intent.parse(documents.intent.encode())
                 request_id, vault_id, group_id = intent.request_id, intent.vault_id, intent.target.group_id
                 Manifest.parse(documents.manifest.encode())
         except Refusal:
-            kept = _UNREAD  # nobody can approve what does not parse, so its text is not kept
+            to_store = _UNREAD  # Nobody can approve a malformed request, so its text is not stored.
         self._store.requests.save(
             RequestRecord(
                 digest=digest,
                 request_id=request_id,
                 vault_id=vault_id,
                 group_id=group_id,
-                intent=kept.intent,
-                manifest=kept.manifest,
-                source_manifest=kept.source_manifest,
-                policy=kept.policy,
-                new_policy=kept.new_policy,
-                proofs=kept.proofs(),
+                intent=to_store.intent,
+                manifest=to_store.manifest,
+                source_manifest=to_store.source_manifest,
+                policy=to_store.policy,
+                new_policy=to_store.new_policy,
+                proofs=to_store.proofs(),
                 verdict=verdict,
                 code=refusal.code if refusal else "",
                 message=refusal.message if refusal else "",
-                received_at=known.received_at if known and known.manifest else self._store.now(),
+                received_at=existing.received_at if existing and existing.manifest else self._store.now(),
             )
         )
 

@@ -1,4 +1,4 @@
-"""A request in words, recomputed by this node from the intent's own text (R10)."""
+"""The description of a request for the holder, which this node computes from the intent's own text (R10)."""
 
 import textwrap
 from collections.abc import Iterable, Mapping
@@ -28,35 +28,36 @@ from wire.scripts import scripts
 from wire.summaries.changes import JOINS, LEAVES
 from wire.summaries.documents import Context
 
-# Of a message on the screen; a batch may have 64.
+# At most this many lines of one message are shown, because a batch may have 64 messages.
 _MAX_LINES = 60
-# Of others' text on one line of a terminal with 80 columns, beside what stands before it.
+# Untrusted text is split at this width, so that it fits a terminal of 80 columns together with its label.
 _WIDTH = 64
-# Of this node's own words.
+# The node's own text is wrapped at this width.
 _COLUMNS = 90
 
 
 def digest_words(digest: bytes) -> str:
-    """Twelve words for the first 128 bits of a digest, to compare with other holders."""
+    """Return the first 128 bits of a digest as a fingerprint of 12 words, for holders to compare."""
     return Mnemonic("english").to_mnemonic(digest[:16])
 
 
 def describe(request: "ShownRequest", replaced: Iterable[Intent] = (), requester: str = "") -> str:
-    """Return what the request would do, for the command line and the node's page.
+    """Return a text that describes what the request would do, for the command line and the node's page.
 
-    replaced: what this node has signed before in its place; requester: whose signed request it has verified.
+    `replaced` holds the requests that this node has signed for the same nonces or coins. `requester` names
+    the API client whose signed request the node has verified.
     """
-    intent, said = request.intent, request.said
+    intent, intent_summary = request.intent, request.said
     lines = [
-        *_lines(f"{intent.type}: {said.sentence}"),
+        *_lines(f"{intent.type}: {intent_summary.sentence}"),
         *(line for each in request.warnings for line in _lines(f"  {each}")),
         *(line for each in replaced for line in _replaced(request, each)),
         *_messages(request),
         *_whole_key(request),
         "",
         *_changes(request),
-        *(line for each in said.stays for line in _lines(f"  stays: {each}")),
-        *(line for each in said.cautions for line in _lines(f"  MIND: {each}")),
+        *(line for each in intent_summary.stays for line in _lines(f"  stays: {each}")),
+        *(line for each in intent_summary.cautions for line in _lines(f"  MIND: {each}")),
         *_lookalikes(intent.description, "what the requester says"),
         "",
         *_row("request", intent.request_id),
@@ -74,15 +75,19 @@ def describe(request: "ShownRequest", replaced: Iterable[Intent] = (), requester
         "Holders:" if intent.makes_shares else "Holders, as they are:",
         *request.roster(),
         "",
-        *_row("digest", said.digest),
-        *_row("words", digest_words(bytes.fromhex(said.digest))),
+        *_row("digest", intent_summary.digest),
+        *_row("words", digest_words(bytes.fromhex(intent_summary.digest))),
     ]
     return "\n".join(lines)
 
 
 @dataclass(frozen=True)
 class ShownRequest:
-    """What the documents say, and how the operator calls the nodes. warnings: from the node's own records."""
+    """A parsed request with everything that is needed to describe it to the holder.
+
+    `said` is the summary of what the intent does. `pins` provides the operator's labels for the nodes, and
+    `warnings` comes from the node's own records.
+    """
 
     intent: Intent
     manifest: Manifest
@@ -103,20 +108,30 @@ class ShownRequest:
         introduced: Iterable[Introduction] = (),
         context: Context | None = None,
     ) -> "ShownRequest":
-        found = parsed(documents, context or Context())
-        said = meaning.meaning(found)
+        parsed_documents = parsed(documents, context or Context())
+        intent_summary = meaning.meaning(parsed_documents)
         return cls(
-            found.intent, found.manifest, found.policy, said, found.book, pins, own_id, tuple(introduced)
+            parsed_documents.intent,
+            parsed_documents.manifest,
+            parsed_documents.policy,
+            intent_summary,
+            parsed_documents.book,
+            pins,
+            own_id,
+            tuple(introduced),
         )
 
     def name(self, node_id: str) -> str:
+        """Return a node id with its label: "this node", the label of its pin, or a warning that it is not
+        pinned.
+        """
         if node_id == self.own_id:
             return f"{node_id}  this node"
         if node_id in self.pins:
             return f"{node_id}  {plain(self.pins[node_id].label)}"
-        by = [each.introducer for each in self.introduced if each.node_id == node_id]
-        names = ", ".join(plain(self.pins[each].label) if each in self.pins else each for each in by)
-        return f"{node_id}  NOT PINNED{f', compared by {names}' if by else ''}"
+        introducers = [each.introducer for each in self.introduced if each.node_id == node_id]
+        names = ", ".join(plain(self.pins[each].label) if each in self.pins else each for each in introducers)
+        return f"{node_id}  NOT PINNED{f', compared by {names}' if introducers else ''}"
 
     def roster(self) -> list[str]:
         return [
@@ -130,12 +145,14 @@ class ShownRequest:
 
 
 def _replaced(request: ShownRequest, other: Intent) -> list[str]:
-    did = summary((each.effects for each in other.readings), request.book)
+    """Return the lines which say that the request conflicts with `other`, which this node has signed."""
+    effects_text = summary((each.effects for each in other.readings), request.book)
     which = f"request {other.request_id}, which this node has signed"
-    return _lines(f"  REPLACES {which}: {did} Only one of the two can come true.")
+    return _lines(f"  REPLACES {which}: {effects_text} Only one of the two can come true.")
 
 
 def _changes(request: ShownRequest) -> list[str]:
+    """Return the lines that list what the request changes: settings, members and quorums."""
     lines = []
     for each in request.said.changes:
         alarm = "WARNING, LESS STANDS IN THE WAY: " if each.alarm else ""
@@ -152,44 +169,44 @@ def _changes(request: ShownRequest) -> list[str]:
 
 
 def _messages(request: ShownRequest) -> list[str]:
-    """What a Sign request signs, and with which keys."""
+    """Return the lines that show what a Sign request signs, and with which keys."""
     batch, keys = request.intent.sign, {key.curve: key for key in request.intent.expected}
     if batch is None:
         return []
     lines = [f"WARNING: {kind.upper()}: NOBODY CAN SEE WHAT IT STANDS FOR (R18)." for kind in batch.opaque]
     positions = count(1)
-    for reading in request.intent.readings:
-        for item in reading.items:
+    for decoded in request.intent.readings:
+        for item in decoded.items:
             public_key = keys[batch.curve].child(item.path, batch.rule)
             lines.append(f"  {next(positions)}. with key {path_text(item.path)}, {public_key.hex()}")
-            # Those of payloads lead to the key's own taproot address.
+            # The tweaks of payloads only lead to the key's own taproot address.
             if batch.payloads:
                 continue
             for tweak in item.tweaks:
                 lines.append(f"     tweaked by {tweak.scalar.hex()}{', x-only' * tweak.x_only}")
             if item.tweaks:
-                # It may be another key of the vault.
+                # The tweaked key may be another key of the vault.
                 signing_key = tweaked_key(public_key, item.tweaks).Q.encoded
                 lines.append(f"     WARNING: THE KEY THAT SIGNS IS {signing_key.hex()}")
-        lines += _message(reading, request.book)
+        lines += _message(decoded, request.book)
     return lines
 
 
-def _message(reading: Reading, book: Book) -> list[str]:
-    """What it does, and below that its text or its bytes."""
-    text = reading.text
-    read = [each for each in reading.effects if not isinstance(each, Text)]
-    does = [line for each in read for line in _lines(f"     {sentence(each, book)}", indent=7)]
-    shown = [f"0x{reading.data.hex()}"] if text is None else text.split("\n")
+def _message(decoded: Reading, book: Book) -> list[str]:
+    """Return the lines that show a payload's decoded effects, followed by its text or its bytes."""
+    text = decoded.text
+    effects = [each for each in decoded.effects if not isinstance(each, Text)]
+    effect_lines = [line for each in effects for line in _lines(f"     {sentence(each, book)}", indent=7)]
+    shown = [f"0x{decoded.data.hex()}"] if text is None else text.split("\n")
     pieces = [piece for line in shown for piece in _pieces(line)]
-    lines = [*does, *(f"     | {piece}" for piece in pieces[:_MAX_LINES])]
+    lines = [*effect_lines, *(f"     | {piece}" for piece in pieces[:_MAX_LINES])]
     if len(pieces) > _MAX_LINES:
-        lines.append(f"     CUT HERE: the message has {len(reading.data)} bytes, all in the intent's text")
+        lines.append(f"     CUT HERE: the message has {len(decoded.data)} bytes, all in the intent's text")
     return [*lines, *_lookalikes(text or "", "the message")]
 
 
 def _whole_key(request: ShownRequest) -> list[str]:
-    """Who brings a private key, or gets it."""
+    """Return the lines that name the node which imports the private keys or receives their export."""
     importer, recipient = request.intent.importer, request.intent.export
     if importer is not None:
         return ["It comes from:", *request.names([importer.node_id])]
@@ -203,7 +220,7 @@ def _whole_key(request: ShownRequest) -> list[str]:
 
 
 def _consent(request: ShownRequest) -> list[str]:
-    """Who must approve and who deals."""
+    """Return the lines that say who must approve and who deals."""
     lines = []
     for vote in votes(request.intent, request.manifest, request.policy):
         side = "the source group" if vote.side == SOURCE else "the group"
@@ -220,24 +237,28 @@ def _consent(request: ShownRequest) -> list[str]:
 
 
 def _lookalikes(text: str, where: str) -> list[str]:
-    """A13: letters of several alphabets in one word may be there to be taken for others."""
+    """Return a warning if a word mixes alphabets, since its letters may imitate other letters (A13)."""
     mixed = [ascii(word)[1:-1] for word in plain(text).split() if len(scripts(word)) > 1]
     return [f"WARNING: LOOK-ALIKE LETTERS in {where}: {', '.join(mixed)}"] if mixed else []
 
 
 def _lines(text: str, indent: int = 4) -> list[str]:
-    """Words of this node's own, as wide as a terminal. indent: of all lines but the first."""
+    """Wrap the node's own text for a terminal. `indent` applies to all lines but the first."""
     return textwrap.wrap(text, _COLUMNS, subsequent_indent=" " * indent, break_on_hyphens=False)
 
 
 def _pieces(text: str) -> list[str]:
-    """Text of others in lines that no terminal breaks: after a break it could pass for words of this node."""
+    """Sanitise untrusted text, and split it into lines that are too short for a terminal to wrap.
+
+    After a wrap by the terminal, the text could pass for this node's own output.
+    """
     safe = plain(text, len(text))
-    width = _WIDTH if safe.isascii() else _WIDTH // 2  # other letters may take two columns
+    width = _WIDTH if safe.isascii() else _WIDTH // 2  # Other characters may be two columns wide.
     return [safe[at : at + width] for at in range(0, len(safe), width)] or [""]
 
 
 def _said(name: str, text: str) -> list[str]:
+    """Return a labelled row of untrusted text, continued on further rows if it is long."""
     first, *more = _pieces(text)
     return [*_row(name, first), *(line for piece in more for line in _row("", piece))]
 

@@ -25,16 +25,19 @@ def warnings(store: Store, intent: Intent) -> list[str]:
     # The machine's clock, so that a request can be displayed while the node's clock is stopped (R15).
     now = clock()
     candidates = store.approved_payments.equal_to(intent, now, _MAX_CANDIDATES)
-    found = [text for record in candidates if (text := _warning(store, intent, record, now))]
-    if more := len(found[_MAX_WARNINGS:]):
+    messages = [text for record in candidates if (text := _warning(store, intent, record, now))]
+    if more := len(messages[_MAX_WARNINGS:]):
         return [
-            *found[:_MAX_WARNINGS],
+            *messages[:_MAX_WARNINGS],
             f"POSSIBLE DOUBLE PAYMENT: {more} more requests have an equal payment.",
         ]
-    return found
+    return messages
 
 
 def _warning(store: Store, intent: Intent, record: RequestRecord, now: int) -> str:
+    """Return the warning about one earlier request, or "" if its payment cannot be executed beside the
+    intent's.
+    """
     other = Intent.parse(record.intent.encode())
     if not _repeats_a_payment(intent, other):
         return ""
@@ -55,15 +58,15 @@ def _warning(store: Store, intent: Intent, record: RequestRecord, now: int) -> s
 def _repeats_a_payment(intent: Intent, other: Intent) -> bool:
     """Return whether `intent` has a payment of `other` in a transaction that can be executed beside it."""
     earlier: defaultdict[str, list[Reading]] = defaultdict(list)
-    for reading in other.readings:
-        for key in payment_keys(other, reading):
-            earlier[key].append(reading)
+    for decoded in other.readings:
+        for key in payment_keys(other, decoded):
+            earlier[key].append(decoded)
 
     def replaces(new: Reading, old: Reading) -> bool:
         return new.items == old.items or bool(slots_of(intent, new).keys() & slots_of(other, old).keys())
 
     return any(
-        earlier[key] and not any(replaces(reading, each) for each in earlier[key])
-        for reading in intent.readings
-        for key in payment_keys(intent, reading)
+        earlier[key] and not any(replaces(decoded, each) for each in earlier[key])
+        for decoded in intent.readings
+        for key in payment_keys(intent, decoded)
     )

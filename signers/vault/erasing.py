@@ -1,4 +1,4 @@
-"""What a node does when the coordinator delivers a completed Erase of one of its groups (R16, R28)."""
+"""The handling of a completed Erase of one of this node's groups (R16, R28)."""
 
 import logging
 from collections.abc import Iterable
@@ -15,7 +15,7 @@ log = logging.getLogger("quorate.node")
 
 
 class Erasing:
-    """The completed Erase requests that one unlocked node receives."""
+    """The handler of the completed Erase requests that one unlocked node receives."""
 
     def __init__(self, store: Store, checks: Checks, runner: Runner, signing: Signing) -> None:
         self._store = store

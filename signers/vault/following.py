@@ -1,7 +1,7 @@
-"""What the node does when a passkey of its own holder has voted (R10, R13).
+"""The handling of passkey votes by this node's own holder (R10, R13).
 
-A rejection or withdrawal it obeys at once. An approval was given on a page that the coordinator serves, so it
-proves who and not what: the node follows it by itself only where its own rules say so.
+The node obeys a rejection or withdrawal at once. An approval was given on a page that the coordinator serves,
+so it proves who voted but not what the holder saw. The node follows it only where its own rules allow that.
 """
 
 import logging
@@ -23,7 +23,7 @@ log = logging.getLogger("quorate.node")
 
 
 class Following:
-    """The passkey votes of this node's own holder."""
+    """The handler that verifies, stores and applies the passkey votes of this node's own holder."""
 
     def __init__(self, store: Store, checks: Checks, decisions: Decisions, own_id: str) -> None:
         self._store = store
@@ -32,8 +32,8 @@ class Following:
         self._own_id = own_id
 
     def take(self, votes: Iterable[PasskeyApproval]) -> bool:
-        """Check and keep what the coordinator shows; True when something is new."""
-        # Each of them, not only up to the first.
+        """Verify and store the votes that the coordinator presents. Return whether any of them is new."""
+        # Unlike `any`, `sum` processes every vote.
         return sum(map(self._take, votes)) > 0
 
     def _take(self, vote: PasskeyApproval) -> bool:
@@ -41,21 +41,21 @@ class Following:
         record = self._store.requests.get(digest)
         if vote.node_id != self._own_id or record is None or not record.manifest:
             return False
-        code, said = "", f"request {digest}: a passkey of this holder said {vote.decision}"
+        code, message = "", f"request {digest}: a passkey of this holder said {vote.decision}"
         try:
             self._check(vote, record)
         except (PasskeyError, Refusal) as error:
-            code, said = error.code, f"request {digest}: a passkey vote does not count: {error.message}"
+            code, message = error.code, f"request {digest}: a passkey vote does not count: {error.message}"
         if not self._store.passkeys.keep(vote, code):
             return False
-        self._store.log(code or "passkey_vote", said)
+        self._store.log(code or "passkey_vote", message)
         log.info("event=passkey_vote digest=%s decision=%s code=%s", digest[:16], vote.decision, code or "ok")
         return True
 
     def _check(self, vote: PasskeyApproval, record: RequestRecord) -> None:
-        """Against the card as it is now: a passkey that was taken off counts no more, whatever a roster says.
+        """Verify a vote against this node's current card, so that a removed passkey never counts.
 
-        Raises PasskeyError, Refusal.
+        The card in the request's roster is not used. Raises PasskeyError or Refusal.
         """
         intent = Intent.parse(record.intent.encode())
         counter = check_passkey(vote, intent, vote.digest, {self._own_id: self._store.card()})
@@ -68,8 +68,8 @@ class Following:
             )
 
     def follow(self, policy: Policy) -> bool:
-        """Do what the kept votes ask for and this node's rules allow; True when it decided something."""
-        votes = [kept.vote for kept in self._store.passkeys.open_of(self._own_id) if not kept.code]
+        """Act on the stored votes as far as this node's rules allow. Return whether it decided anything."""
+        votes = [stored.vote for stored in self._store.passkeys.open_of(self._own_id) if not stored.code]
         return sum(self._follow(vote, policy) for vote in votes) > 0
 
     def _follow(self, vote: PasskeyApproval, policy: Policy) -> bool:
@@ -90,11 +90,11 @@ class Following:
             return True
         if own is not None or record.verdict != ASK:
             return False
-        # The vote may be older than the loss of its passkey, and what hindered this node gone only now.
+        # The passkey may have been removed while the vote was waiting for this node to accept the request.
         if self._store.card().credential(vote.credential_id) is None:
             return False
         type = Intent.parse(record.intent.encode()).type
-        alone = type in policy.passkey_alone or any(
+        passkey_may_suffice = type in policy.passkey_alone or any(
             rule.action == BY_PASSKEY and type in rule.types for rule in policy.rules
         )
-        return alone and self._decisions.follow(record, policy)
+        return passkey_may_suffice and self._decisions.follow(record, policy)

@@ -1,6 +1,7 @@
-"""Whether a policy change or role change is in force, in words for the holder (R12, R16).
+"""Status texts that tell the holder whether a policy change or role change is in force (R12, R16).
 
-Nothing here repeats what the coordinator says about a request: it all comes from what the node has verified.
+They never repeat what the coordinator reports about a request. Everything comes from what the node has
+verified.
 """
 
 from signers.store.requests import RequestRecord
@@ -12,7 +13,9 @@ PENDING = "not verified by this node, which allows only what both the old and th
 
 
 def of_vault(store: Store, anchor: Anchor) -> str:
-    """Return whether the policy and Main group in the node's trust anchor bind every signing quorum."""
+    """Return a text that says whether the policy and Main group in the trust anchor bind every signing
+    quorum.
+    """
     status = store.policy_status.get(anchor.vault_id)
     if status is None or status.statement.governance != (
         anchor.policy_hash,
@@ -28,7 +31,9 @@ def of_vault(store: Store, anchor: Anchor) -> str:
 
 
 def of_request(store: Store, record: RequestRecord) -> str:
-    """Return the state of the change that a request makes; "" for other types, and before any approval."""
+    """Return the status of the governance change that a request makes, or "" for other types and before any
+    approval.
+    """
     intent = Intent.parse(record.intent.encode()) if record.intent else None
     if intent is None or intent.type not in DECREE_TYPES:
         return ""
@@ -45,6 +50,7 @@ def of_request(store: Store, record: RequestRecord) -> str:
 
 
 def _is_current(intent: Intent, anchor: Anchor) -> bool:
+    """Return whether the trust anchor has exactly the policy or Main group that this change sets."""
     if intent.type == POLICY_CHANGE:
         return intent.new_policy_hash == anchor.policy_hash
     return (intent.target.group_id, intent.not_before) == (anchor.main_group_id, anchor.main_since)

@@ -1,8 +1,9 @@
-"""The node gives back what its site has lost: a database that was restored from an old dump.
+"""The upload of past requests to a coordinator that has lost them, because it was restored from an old dump.
 
-The site asks nobody and does not know what it lacks. So the node compares after each start and each call that
-failed, for then the site may be another; and once a minute while it refuses a request for being behind what
-the node knows, or while something is still lacking there. What the site makes of it, it verifies itself.
+The coordinator does not know what it lacks and asks nobody. So the node compares its history with the
+coordinator's after each start and after each failed request, since the coordinator may have been restored
+meanwhile. It also compares once a minute while it refuses a request as outdated, or while the coordinator
+still lacks something. The coordinator verifies the uploaded requests itself.
 """
 
 import logging
@@ -18,14 +19,15 @@ from wire.limits import MAX_PAST
 log = logging.getLogger("quorate.node")
 
 _PAUSE_S = 60.0
-# The site compares so many at once; a dump lacks the newest, so the first page without a gap ends the search.
+# The coordinator compares this many digests at once. An old dump lacks the newest requests, so the first page
+# without a gap ends the search.
 _PAGE = 100
-# Refusals that say: this node knows something later than the request was made from.
+# These refusals mean that this node knows a later state than the one on which the request is based.
 _BEHIND = ("unknown_policy", "source_superseded", "target_superseded", "source_retired", "target_retired")
 
 
 class HandingBack:
-    """What one node has to give back, and when it looks."""
+    """The uploader of one node's history, which also decides when to compare it with the coordinator's."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -34,13 +36,13 @@ class HandingBack:
         self._looked_at = 0.0
 
     def site_was_away(self) -> None:
-        """A call has failed: whoever answers next may have lost something."""
+        """Note that a request has failed, so that the next `look` compares the histories at once."""
         self._may_be_another = True
 
     def look(self, transport: Transport) -> bool:
-        """Compare and hand in, if it is time to; True when the site has taken something.
+        """Call `compare` if that is due. Return whether the coordinator has accepted any past request.
 
-        A site that cannot do this is no reason not to call it: it is asked again later.
+        A failure is only logged, so that the rest of the node keeps working. The upload is retried later.
         """
         if not self._may_be_another:
             if time.monotonic() - self._looked_at < _PAUSE_S:
@@ -56,56 +58,64 @@ class HandingBack:
             return False
 
     def compare(self, transport: Transport) -> bool:
-        """As `look`, now. Raises TransportError."""
+        """Upload the past requests that the coordinator lacks, and return whether it accepted any.
+
+        Raises TransportError.
+        """
         self._deliver_again()
         try:
-            wanted = self._wanted(transport)
+            missing = self._wanted(transport)
         except TransportError as error:
             if error.status != 404:
                 raise
-            return False  # an older site, which takes nothing back
-        asked = len(wanted)
-        while wanted:
-            left = self._hand_in(transport, wanted)
-            if len(left) == len(wanted):
+            return False  # An older coordinator has no such route.
+        missing_at_first = len(missing)
+        while missing:
+            still_missing = self._hand_in(transport, missing)
+            if len(still_missing) == len(missing):
                 break
-            wanted = left
-        self._lacking = bool(wanted)
-        if asked:
-            log.warning("event=site_went_back lacked=%d taken=%d", asked, asked - len(wanted))
-        return len(wanted) < asked
+            missing = still_missing
+        self._lacking = bool(missing)
+        if missing_at_first:
+            log.warning(
+                "event=site_went_back lacked=%d taken=%d", missing_at_first, missing_at_first - len(missing)
+            )
+        return len(missing) < missing_at_first
 
     def _deliver_again(self) -> None:
-        """What the site had confirmed it may have lost too; the same once more changes nothing there."""
+        """Queue again what the coordinator had confirmed, because it may have lost that too. Repeats are
+        harmless.
+        """
         with self._store.database.transaction():
             self._store.unsent.again()
             self._store.introductions.deliver_again(self._store.card().node_id)
             self._store.set_setting(CARD_DELIVERED, "")
 
     def _wanted(self, transport: Transport) -> list[str]:
-        """What the site lacks, the oldest first."""
-        digests, wanted = self._store.history.digests(), list[str]()
+        """Return the digests of the past requests that the coordinator lacks, oldest first."""
+        digests, missing = self._store.history.digests(), list[str]()
         for start in range(0, len(digests), _PAGE):
-            found = transport.history(digests[start : start + _PAGE], [])
-            wanted += found
-            if not found:
+            page_missing = transport.history(digests[start : start + _PAGE], [])
+            missing += page_missing
+            if not page_missing:
                 break
-        return wanted[::-1]
+        return missing[::-1]
 
-    def _hand_in(self, transport: Transport, wanted: list[str]) -> list[str]:
-        """What is lacking afterwards, in the same order."""
-        left, batch, room = list[str](), list[DecreeDocuments](), MAX_CALL_BYTES
-        for documents in self._store.history.get(wanted):
+    def _hand_in(self, transport: Transport, missing: list[str]) -> list[str]:
+        """Upload past requests in batches, and return the digests that are still missing, in order."""
+        still_missing, batch, room = list[str](), list[DecreeDocuments](), MAX_CALL_BYTES
+        for documents in self._store.history.get(missing):
             size = _size(documents)
             if batch and (size > room or len(batch) == MAX_PAST):
-                left += _give(transport, batch)
+                still_missing += _give(transport, batch)
                 batch, room = [], MAX_CALL_BYTES
             batch.append(documents)
             room -= size
-        return left + _give(transport, batch) if batch else left
+        return still_missing + _give(transport, batch) if batch else still_missing
 
 
 def _give(transport: Transport, batch: list[DecreeDocuments]) -> list[str]:
+    """Upload one batch, and return the digests in it that the coordinator still lacks."""
     lacking = set(transport.history([each.digest for each in batch], batch))
     return [each.digest for each in batch if each.digest in lacking]
 

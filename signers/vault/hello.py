@@ -1,4 +1,4 @@
-"""Round 0: what the participants tell each other before anything is dealt (R13, R26, R30)."""
+"""Round 0 of a ceremony: the handshake in which participants compare what they know (R13, R26, R30)."""
 
 from collections.abc import Iterable
 
@@ -17,12 +17,12 @@ from wire.intent import Intent
 from wire.notes import Notes, SetNote
 from wire.set_statement import ABANDONED, SetStatement
 
-# So that the notes keep within 64 KiB in the largest group too.
+# These limits keep the notes below 64 KiB, even in the largest group.
 _MAX_DECISIONS, _MAX_SETS, _MAX_STATEMENTS = 100, 16, 16
 
 
 class HelloRound:
-    """What this node says in round 0, and what it makes of the others' words."""
+    """The builder of this node's notes for round 0, and the checks of the other participants' notes."""
 
     def __init__(
         self, store: Store, checks: Checks, ceremonies: VaultCeremonies, settlement: Settlement
@@ -33,9 +33,11 @@ class HelloRound:
         self._settlement = settlement
 
     def notes(self, ceremony: Ceremony) -> bytes:
-        """The decisions, share sets and statements that this node knows of."""
+        """Return this node's encoded notes: the decisions, share sets and abandonment statements that it
+        knows.
+        """
         decisions = self._store.requests.decisions(ceremony.context.digest.hex())
-        # What takes something back first: approvals are shown with the start as well.
+        # Rejections and withdrawals come first, because the start order carries the approvals anyway.
         decisions.sort(key=lambda each: each.decision == APPROVE)
         groups = _groups(ceremony.intent)
         held = [each for group_id in groups for each in self._store.shares.of_group(group_id)]
@@ -55,7 +57,7 @@ class HelloRound:
         return Notes(tuple(decisions[:_MAX_DECISIONS]), sets, tuple(abandoned[:_MAX_STATEMENTS])).encode()
 
     def check(self, ceremony: Ceremony, machine: Dealing) -> None:
-        """Judge everybody's notes before anything secret is sent. Raises SessionAbort, Refusal."""
+        """Check the other participants' notes before any secret is sent. Raises SessionAbort or Refusal."""
         for index, data in machine.notes.items():
             if index == ceremony.index:
                 continue
@@ -63,11 +65,11 @@ class HelloRound:
                 notes = Notes.parse(data)
             except (CanonicalError, WireError) as error:
                 raise SessionAbort("bad_notes", str(error), index) from None
-            news = self._checks.keep_rejections(
+            new_withdrawal = self._checks.keep_rejections(
                 ceremony.manifest, ceremony.source_manifest, ceremony.context.digest, notes.decisions
             )
-            if news:
-                # R13: the votes were counted without it.
+            if new_withdrawal:
+                # R13: the votes were counted without this withdrawal.
                 raise SessionAbort("withdrawn", "a holder has taken its approval back")
             self._keep_statements(notes.abandoned)
             self._check_sets(ceremony, index, notes.sets)
@@ -81,7 +83,9 @@ class HelloRound:
                 )
 
     def void(self, ceremony: Ceremony) -> set[str]:
-        """Session ids of the sets that this node activated and need not wait for (R26)."""
+        """Return the session ids of the conflicting sets that this node has activated and that are now void
+        (R26).
+        """
         joining = ceremony.roster().participants
         void = set()
         for session_id in self._ceremonies.to_be_void(ceremony):
@@ -94,19 +98,24 @@ class HelloRound:
         return void
 
     def _keep_statements(self, statements: Iterable[SetStatement]) -> None:
-        for each in statements:
-            record = self._store.sessions.get(each.session_id.hex())
-            if record is None or each.state != ABANDONED:
+        """Store the validly signed statements that a participant abandoned one of this node's sessions."""
+        for statement in statements:
+            record = self._store.sessions.get(statement.session_id.hex())
+            if record is None or statement.state != ABANDONED:
                 continue
-            of = self._ceremonies.of(record)
-            key = of.verify_key(each.node_id)
-            named = (each.vault_id, each.group_id, each.epoch)
-            if named != (of.intent.vault_id, of.intent.target.group_id, of.context.epoch):
+            ceremony = self._ceremonies.of(record)
+            key = ceremony.verify_key(statement.node_id)
+            named = (statement.vault_id, statement.group_id, statement.epoch)
+            if named != (ceremony.intent.vault_id, ceremony.intent.target.group_id, ceremony.context.epoch):
                 continue
-            if key is not None and each.verify(key):
-                self._store.statements.add(each, own=False)
+            if key is not None and statement.verify(key):
+                self._store.statements.add(statement, own=False)
 
     def _check_sets(self, ceremony: Ceremony, index: int, notes: Iterable[SetNote]) -> None:
+        """Abort if a participant's share sets show that the group already has a key, or a later epoch.
+
+        A later epoch also quarantines this node if it holds an older set of that group.
+        """
         intent = ceremony.intent
         for note in notes:
             if intent.source is None and note.group_id == intent.target.group_id:
@@ -123,7 +132,7 @@ class HelloRound:
 
 
 def _groups(intent: Intent) -> dict[str, int]:
-    """Source and target group, and the epoch of the set that each holds before this request."""
+    """Return the epoch that the source and the target group each have before this request, by group id."""
     groups = {intent.target.group_id: intent.target.epoch - 1}
     if intent.source is not None:
         groups[intent.source.group_id] = intent.source.epoch

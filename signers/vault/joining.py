@@ -1,4 +1,4 @@
-"""Joining a vault that exists without a file: the coordinator says how it began, and people compare (R6)."""
+"""An existing vault's trust anchor, built from the coordinator's data for the operator to compare (R6)."""
 
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
@@ -11,13 +11,17 @@ from wire.fields import WireError
 from wire.intent import Intent
 
 
-def anchor_of(vault_id: str, beginning: Beginning) -> Anchor:
-    """The anchor as all holders had it on the vault's first day. Whether it is the right one only they can
-    tell; all that came later this node proves from it. Raises NodeError bad_anchor."""
+def anchor_of(vault_id: str, origin: Beginning) -> Anchor:
+    """Return the trust anchor that all holders had when the vault got its key, from the coordinator's
+    response.
+
+    Only a holder can confirm that it is the right anchor. The node verifies all later changes from it. Raises
+    NodeError bad_anchor.
+    """
     try:
         intent, certificate = (
-            Intent.parse(beginning.intent.encode()),
-            Certificate.parse(beginning.certificate),
+            Intent.parse(origin.intent.encode()),
+            Certificate.parse(origin.certificate),
         )
         certificate.verify()
     except (CanonicalError, WireError, MPCError) as error:

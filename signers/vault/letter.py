@@ -14,60 +14,70 @@ from wire.summaries.policy_changes import LOOKALIKE
 
 # ntfy turns a longer message into an attachment, or refuses it.
 MAX_NOTIFICATION_BYTES = 4096
-# The rest is for the approval code, the advice and the link.
+# The rest of a notification is reserved for the confirmation code, the advice and the link.
 _MAX_BYTES = 3300
-# Of a text that is too long, the summary keeps this much, and each warning this much.
+# If the text is too long, the summary and each warning are cut to these sizes.
 _SUMMARY_BYTES, _WARNING_BYTES = 500, 400
 _ELLIPSIS = " ..."
 
 
 @dataclass(frozen=True)
 class Letter:
-    """text: fits a notification; doubt: why a code from a phone is not enough to approve, "" if it is."""
+    """The description of a request, short enough for a notification.
+
+    `doubt` says why the request must be approved on the node itself. It is "" if a confirmation code is
+    enough.
+    """
 
     text: str
     doubt: str
 
 
 def letter(request: ShownRequest) -> Letter:
-    said = request.said
+    """Return the notification text for a request, and the reason, if any, why a confirmation code is not
+    enough.
+    """
+    summary = request.said
     effects = list(chain.from_iterable(each.effects for each in request.intent.readings))
     details = []
     if len(effects) > MAX_SAID:
-        # The summary leaves some out.
+        # The summary leaves out some of the effects.
         details += [f"* {sentence(each, request.book)}" for each in effects]
     details += [f"> {line}" for each in effects if isinstance(each, Text) for line in _lines(each.text)]
-    details += [_change(each) for each in said.changes if not each.alarm]
-    for fate, words in ((JOINS, "Gets a share"), (LEAVES, "Loses its share")):
-        names = [_name(request, each.node_id) for each in said.members if each.fate == fate]
-        details += [f"{words}: {', '.join(names)}"] if names else []
-    alarms = [each for each in said.changes if each.alarm]
-    cautions = [*request.warnings, *(f"Mind: {each}" for each in said.cautions)]
-    text = "\n".join([said.sentence, *map(_change, alarms), *details, *cautions])
-    doubt = ""
+    details += [_change(each) for each in summary.changes if not each.alarm]
+    for fate, label in ((JOINS, "Gets a share"), (LEAVES, "Loses its share")):
+        names = [_name(request, each.node_id) for each in summary.members if each.fate == fate]
+        details += [f"{label}: {', '.join(names)}"] if names else []
+    alarms = [each for each in summary.changes if each.alarm]
+    cautions = [*request.warnings, *(f"Mind: {each}" for each in summary.cautions)]
+    text = "\n".join([summary.sentence, *map(_change, alarms), *details, *cautions])
+    node_only_reason = ""
     if len(text.encode()) > _MAX_BYTES:
         addresses = {each.to for each in effects if isinstance(each, Pay)}
         addresses |= {each.spender for each in effects if isinstance(each, Allow)}
         if count := sum(request.book.alike(each) is not None for each in addresses):
             cautions.append(f"Mind: {count} of the addresses only look like entries of the address book.")
-        doubt, text = "it is too long for this message", _abridged(said.sentence, cautions, alarms)
+        node_only_reason, text = (
+            "it is too long for this message",
+            _abridged(summary.sentence, cautions, alarms),
+        )
     if alarms:
-        doubt = "less would stand between the key and its misuse"
+        node_only_reason = "less would stand between the key and its misuse"
     elif request.warnings:
         # The warning may be newer than the notification that had the code.
-        doubt = "it may be a double payment"
+        node_only_reason = "it may be a double payment"
     elif any(isinstance(each, OwnerChange) for each in effects):
-        doubt = "it changes who controls a Safe"
+        node_only_reason = "it changes who controls a Safe"
     elif not all(map(is_clear, effects)):
-        doubt = "nobody can tell all that it does"
-    return Letter(text, doubt)
+        node_only_reason = "nobody can tell all that it does"
+    return Letter(text, node_only_reason)
 
 
 def _abridged(summary: str, cautions: Sequence[str], alarms: Sequence[Change]) -> str:
     """Return the summary and the warnings without the details.
 
-    An address book can have 200 new entries, each with an alarm. These come last, and the ones that find no
-    room are counted.
+    An address book can have 200 new entries, each with an alarm. These come last, and those that do not fit
+    are only counted.
     """
     ordered = sorted(alarms, key=lambda each: (each.in_book, LOOKALIKE not in each.after))
     others = [_change(each) for each in ordered if not each.in_book]
@@ -110,5 +120,5 @@ def _name(request: ShownRequest, node_id: str) -> str:
 
 
 def _lines(text: str) -> list[str]:
-    """Text of others, which cannot pass for words of this node."""
+    """Split untrusted text into sanitised lines, so that it cannot pass for this node's own text."""
     return [plain(line, len(line)) for line in text.split("\n")]

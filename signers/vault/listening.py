@@ -1,6 +1,7 @@
-"""How a running node goes on: it hears what happens in a stream, and asks for the rest now and then.
+"""The event loop of a running node: it handles pushed events from the stream, and syncs from time to time.
 
-Where there is no stream, as at an older site or behind a proxy that holds answers back, it waits in `sync`.
+Without a stream, as with an older coordinator or behind a buffering proxy, the node long-polls with sync
+requests.
 """
 
 import logging
@@ -14,17 +15,18 @@ from wire.limits import MAX_WAIT_MS
 
 log = logging.getLogger("quorate.node")
 
-# How long the first line may take; and how long a site that has no stream is not asked for one.
+# These are the timeout for the stream's first event, and the pause before the node tries again to open a
+# stream that did not work.
 _FIRST_LINE_S, _WITHOUT_S = 5.0, 3600.0
-# The site sees by `sync` that the node is there. While something goes on, a line that was lost must not
-# delay it for long.
+# These are the intervals between syncs. The coordinator takes a sync as the node's heartbeat. While the node
+# is busy the interval is short, so that a lost event does not delay it for long.
 _QUIET_S, _BUSY_S = 25.0, 2.0
-# Steps in a row that bring nothing.
+# After this many steps in a row without progress, the caller is told to back off.
 _MAX_IDLE = 50
 
 
 class Exchanging(Protocol):
-    """What a node does with what it hears."""
+    """The methods of `Node` that the event loop uses."""
 
     @property
     def transport(self) -> Transport: ...
@@ -36,75 +38,82 @@ class Exchanging(Protocol):
 
     def sync_once(self, wait_ms: int) -> bool: ...
 
-    def hear(self, news: list[News]) -> bool: ...
+    def hear(self, events: list[News]) -> bool: ...
 
 
 class Listening:
-    """The exchange of one running node."""
+    """The event loop of one running node, which chooses between the stream and sync requests."""
 
     def __init__(self, node: Exchanging) -> None:
         self._node = node
         self._stream: Stream | None = None
         self._try_at = self._opened_at = self._whole_at = 0.0
         self._idle = 0
-        # Whether lines bring the node forward, and none has told it to look.
+        # This is true while pushed events bring progress and none of them has asked for a sync.
         self._lively = False
 
     def step(self) -> bool:
-        """Wait for something and deal with it; False where that came at once and brought nothing, too often.
+        """Wait for an event or a sync response, and handle it. Raises TransportError.
 
-        Raises TransportError.
+        Return False if there was no progress and the caller should consider backing off.
         """
         stream = self._stream or self._opened()
         if stream is None:
             return self._node.sync_once(MAX_WAIT_MS)
         try:
-            moved = self._step(stream)
+            progressed = self._step(stream)
         except TransportError as error:
             self._stream = None
             if error.code != ENDED:
                 raise
-            # As each does after a while.
+            # Every stream ends after a while. Only an early end counts as a failure.
             return time.monotonic() - self._opened_at > _FIRST_LINE_S
-        self._idle = 0 if moved else self._idle + 1
+        self._idle = 0 if progressed else self._idle + 1
         return self._idle <= _MAX_IDLE
 
     def _step(self, stream: Stream) -> bool:
+        """Sync if that is due, or else handle pushed events until it is. Return False after a quick step
+        without progress.
+        """
         now = time.monotonic()
         if now >= self._whole_at:
-            moved = self._node.sync_once(0)
-            # What this has led to is said, and what follows from that heard, at once. Not beside lively
-            # lines: each call would overtake one, and so lead to the next.
+            progressed = self._node.sync_once(0)
+            # After progress the node syncs again at once, to send the results and fetch what follows from
+            # them. It does not while it is busy or events are flowing: each sync would overtake an event, and
+            # so cause the next sync.
             busy, self._lively = self._node.busy or self._lively, False
-            self._whole_at = now if moved and not busy else now + (_BUSY_S if busy else _QUIET_S)
-            if moved:
+            self._whole_at = now if progressed and not busy else now + (_BUSY_S if busy else _QUIET_S)
+            if progressed:
                 self._hear([], now)
-            return moved
-        heard = stream.take(self._whole_at - now)
-        return self._hear(heard, now) or time.monotonic() - now > 0.5
+            return progressed
+        events = stream.take(self._whole_at - now)
+        return self._hear(events, now) or time.monotonic() - now > 0.5
 
-    def _hear(self, news: list[News], now: float) -> bool:
-        moved = self._node.hear(news)
-        if self._node.has_more or any(each.look for each in news):
+    def _hear(self, events: list[News], now: float) -> bool:
+        """Pass events to the node, and bring the next sync forward if needed. Return whether there was
+        progress.
+        """
+        progressed = self._node.hear(events)
+        if self._node.has_more or any(each.look for each in events):
             self._whole_at, self._lively = now, False
-        elif moved:
-            self._whole_at, self._lively = min(self._whole_at, now + _BUSY_S), bool(news)
-        return moved
+        elif progressed:
+            self._whole_at, self._lively = min(self._whole_at, now + _BUSY_S), bool(events)
+        return progressed
 
     def _opened(self) -> Stream | None:
-        """A stream that says something, if the site has one."""
+        """Open the event stream and wait for its first event. Return None if no stream is available."""
         transport = self._node.transport
         if time.monotonic() < self._try_at or not isinstance(transport, HttpTransport):
             return None
         stream = Stream(transport.another().listen())
         try:
-            heard = stream.take(_FIRST_LINE_S)
+            events = stream.take(_FIRST_LINE_S)
         except TransportError as error:
             if not error.status:
                 raise
-            heard = []  # `sync` will say whether more is wrong than this
+            events = []  # The next sync will show whether more than the stream is broken.
         now = time.monotonic()
-        if not heard:
+        if not events:
             log.info("event=no_stream detail=waiting in calls instead")
             self._try_at = now + _WITHOUT_S
             return None

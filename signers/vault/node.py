@@ -1,4 +1,4 @@
-"""The signer node: its operator's decisions, and the exchange with the coordinator that carries them out."""
+"""The signer node: its operator's actions, and the main loop that syncs with the coordinator."""
 
 import logging
 import time
@@ -44,17 +44,18 @@ from wire.intent import Intent
 
 log = logging.getLogger("quorate.node")
 
-# How the coordinator calls the end of a request that did what it was for.
+# The coordinator reports a successful request with this state.
 _SUCCEEDED = "Succeeded"
-# While a refused request is open, its operator may be about to pin or to change the policy.
+# The long poll is this short while a refused request is open, because the operator may be about to pin a node
+# or change the rules.
 _SHORT_POLL_MS = 3_000
-# How many lines of the stream, and requests in an answer, may share a transaction: the command line waits
+# At most this many pushed events, or requests in a response, share a transaction, because CLI commands wait
 # meanwhile.
 _TOGETHER = 32
 
 
 def create_node(store: Store, secret: Secret, kind: str, cost: KdfCost | None = None) -> Identity:
-    """Make a new identity in an empty store, its secrets sealed under `secret`. kind: api or service."""
+    """Create a node identity in an empty store, encrypted under `secret`. `kind` is "api" or "service"."""
     if store.initialised:
         raise NodeError("already_initialised", "this folder already holds a node")
     identity = Identity.generate()
@@ -68,7 +69,7 @@ def open_store(state_dir: Path, database_url: str = "") -> Store:
 
 
 class Node:
-    """An unlocked node."""
+    """An unlocked signer node, which wires together the checks, decisions, ceremonies and notifications."""
 
     def __init__(
         self, store: Store, data_key: DataKey, state_dir: Path, transport: Transport | None = None
@@ -89,9 +90,9 @@ class Node:
         self.handing_back = HandingBack(store)
         self.policy_path = state_dir / POLICY_FILE
         self._policy: Policy | None = None
-        # Whether the last `hear` left something to say or to ask that only `sync` carries.
+        # This is true if the last `hear` left something to send or fetch that needs a sync request.
         self.has_more = False
-        # A site that speaks by itself takes first messages with an approval.
+        # A coordinator that pushes events also accepts first-round messages together with an approval.
         self._listens = False
         self._transport = transport
         self._url = ""
@@ -100,49 +101,55 @@ class Node:
     def unlock(
         cls, store: Store, secret: Secret, state_dir: Path, transport: Transport | None = None
     ) -> "Node":
-        """Raises NodeError: not_initialised, wrong_password and others of Keyring.unlock and DataKey.open."""
+        """Unlock the node in `store` with the operator's password or key.
+
+        Raises NodeError: not_initialised, wrong_password, and the other codes of `Keyring.unlock` and
+        `DataKey.open`.
+        """
         return cls(store, store.keyring().unlock(secret), state_dir, transport)
 
-    # operator
+    # The operator's actions
 
     def policy(self) -> Policy:
-        """The local rules as they are on disk now. Raises NodeError (see load_policy)."""
-        # R11: the address that this process talks to, whatever was enrolled since.
+        """Read the local rules from policy.toml. Raises NodeError as `load_policy` does."""
+        # R11: demo mode depends on the URL that this process talks to, even if the node was enrolled
+        # elsewhere since.
         return load_policy(self.policy_path, self._url or self.store.setting("coordinator"))
 
     def enrol(self, url: str, code: str) -> str:
-        """Introduce this node to a coordinator with a one-time code; the name that it goes by there."""
+        """Enrol this node at a coordinator with a one-time code, and return the node's name there."""
         url = check_url(url)
         transport = HttpTransport(url, self.identity.node_id, self.identity.sign)
-        answer = transport.enrol(code, self.store.card())
+        response = transport.enrol(code, self.store.card())
         with self.store.database.transaction():
             self.store.set_setting("coordinator", url)
-            self.store.set_setting("organisation_id", answer.organisation_id)
+            self.store.set_setting("organisation_id", response.organisation_id)
             self.store.set_setting(CARD_DELIVERED, str(self.store.card().version))
-        return answer.name
+        return response.name
 
     def add_passkey(self, credential: Credential) -> HolderCard:
-        """The operator puts a passkey on the card (R7). Raises NodeError (see signers.store.cards)."""
+        """Add a passkey to this node's card, and return the new card (R7). Raises NodeError."""
         return self._change_card(cards.with_passkey(self.store.card(), credential, self.identity))
 
     def remove_passkey(self, fingerprint: str) -> HolderCard:
-        """The operator takes a passkey off the card. fingerprint: in hex, or its beginning."""
+        """Remove the passkey whose hex fingerprint has this prefix from the card, and return the new card."""
         return self._change_card(cards.without_passkey(self.store.card(), fingerprint, self.identity))
 
     def set_method(self, method: str) -> HolderCard:
-        """The operator says how this holder's votes are given: node, passkey or both."""
+        """Set how this holder approves ("node", "passkey" or "both"), and return the new card."""
         return self._change_card(cards.with_method(self.store.card(), method, self.identity))
 
     def _change_card(self, card: HolderCard) -> HolderCard:
         with self.store.database.transaction():
             self.store.replace_card(card)
-            words = f"version {card.version}, method {card.method}, {len(card.credentials)} passkeys"
-            self.store.log("card_changed", words)
+            message = f"version {card.version}, method {card.method}, {len(card.credentials)} passkeys"
+            self.store.log("card_changed", message)
         return card
 
     def pin_anchor(self, anchor: Anchor, *, checked_how: str, pinned_by: str) -> None:
-        """The operator pins a vault's anchor that another holder exported (R6). Raises NodeError
-        anchor_known."""
+        """Pin a vault's trust anchor that the operator has compared with a holder (R6). Raises NodeError
+        anchor_known.
+        """
         self.store.anchors.pin(
             anchor,
             checked_how=checked_how,
@@ -152,16 +159,19 @@ class Node:
         )
 
     def offered_anchor(self, vault_id: str) -> Anchor:
-        """How the coordinator says that a vault began, to be compared with a holder and pinned (R6).
+        """Fetch a vault's initial trust anchor from the coordinator, for the operator to compare and pin
+        (R6).
 
-        Raises TransportError, NodeError bad_anchor.
+        Raises TransportError, or NodeError bad_anchor.
         """
         url = self.store.setting("coordinator")
-        shown = HttpTransport(url, self.identity.node_id, self.identity.sign).beginning(vault_id)
-        return joining.anchor_of(vault_id, shown)
+        origin = HttpTransport(url, self.identity.node_id, self.identity.sign).beginning(vault_id)
+        return joining.anchor_of(vault_id, origin)
 
     def anchor(self, vault_id: str) -> Anchor:
-        """What this node knows of a vault, to give to a node that joins it. Raises NodeError no_anchor."""
+        """Return this node's trust anchor of a vault, for example for a node that joins. Raises NodeError
+        no_anchor.
+        """
         record = self.store.anchors.get(vault_id, self.data_key)
         if record is None:
             raise NodeError("no_anchor", f"this node does not know vault {vault_id}")
@@ -169,49 +179,49 @@ class Node:
 
     @property
     def introduces(self) -> bool:
-        """Whether others may hear whom its operator pins (R5)."""
+        """Return whether this node may introduce the peers that its operator pins to other holders (R5)."""
         return self.store.card().kind != "service" and bool(self.store.shares.active())
 
     def unpinned_peers(self) -> list[Peer]:
-        """Nodes that the coordinator shows and the operator has not pinned. Raises TransportError."""
+        """Fetch the coordinator's list of nodes, without the pinned ones. Raises TransportError."""
         url = self.store.setting("coordinator")
         if not url:
             raise NodeError("not_enrolled", "this node knows no coordinator yet: run join")
         try:
-            shown = HttpTransport(url, self.identity.node_id, self.identity.sign).peers()
+            peers = HttpTransport(url, self.identity.node_id, self.identity.sign).peers()
         except TransportError as error:
             if error.status != 404:
                 raise
             raise NodeError("no_cards", "this site hands out no cards: ask the others for theirs") from None
         known = {self.identity.node_id, *(each.node_id for each in self.store.pins.all())}
-        return [each for each in shown if each.card.node_id not in known]
+        return [each for each in peers if each.card.node_id not in known]
 
     def pin_peers(self, peers: Iterable[Peer], *, checked_how: str, pinned_by: str) -> None:
-        """The operator has compared the words of these with their holders (R5)."""
+        """Pin peers whose fingerprints the operator has compared with their holders (R5)."""
         with self.store.database.transaction():
-            for name, card in ((each.name, each.card) for each in peers):
+            for name, card in ((peer.name, peer.card) for peer in peers):
                 keys = card.signing_key, card.encryption_key
-                made = Pin(card.node_id, *keys, card.kind, name, checked_how, pinned_by, self.store.now())
-                self.store.pins.add(made, self.data_key)
+                pin = Pin(card.node_id, *keys, card.kind, name, checked_how, pinned_by, self.store.now())
+                self.store.pins.add(pin, self.data_key)
 
     def check(self, record: RequestRecord) -> CheckedRequest:
-        """Every check once more, now. Raises Refusal."""
+        """Run all checks on a stored request again, with the current rules and time. Raises Refusal."""
         return self.decisions.check(record, self.policy())
 
     def approve(self, record: RequestRecord) -> Approval:
-        """The operator approves; deliver it with `sync_once` or leave it to the running node."""
+        """Sign and store the operator's approval. `deliver` or the running node sends it later."""
         return self.decisions.approve(record, self.policy())
 
     def reject(self, record: RequestRecord, reason: str) -> Approval:
-        """The operator rejects (R13)."""
+        """Sign and store the operator's rejection, which binds this node for ever (R13)."""
         return self.decisions.reject(record, reason)
 
     def withdraw(self, record: RequestRecord, reason: str) -> Approval:
-        """The operator takes the approval back (R13)."""
+        """Sign and store the withdrawal of this node's approval (R13)."""
         return self.decisions.withdraw(record, reason)
 
     def lift_restriction(self, change: PendingChange) -> None:
-        """End the restriction of an unverified governance change, because the holder says so (R12)."""
+        """End the restriction from an unverified governance change, at the holder's request (R12)."""
         with self.store.database.transaction():
             self.store.pending_changes.lift(change.digest)
             self.store.log(
@@ -219,12 +229,14 @@ class Node:
             )
 
     def freeze(self, vault_id: str, reason: str) -> Freeze:
-        """The operator stops a vault: here at once, elsewhere when the coordinator passes it on.
+        """Freeze a vault: on this node at once, and on the other nodes when the coordinator passes the freeze
+        on.
 
-        Raises Refusal: not_a_holder and others of frozen.hear; TransportError once it counts here.
+        Raises Refusal as `frozen.hear` does. If it raises TransportError, the freeze is already in force on
+        this node.
         """
-        said = Freeze(vault_id, self.store.card(), self.store.now(), plain(reason, MAX_REASON))
-        freeze = said.signed_by(self.identity.sign)
+        unsigned = Freeze(vault_id, self.store.card(), self.store.now(), plain(reason, MAX_REASON))
+        freeze = unsigned.signed_by(self.identity.sign)
         self._hear(freeze)
         HttpTransport(self.store.setting("coordinator"), self.identity.node_id, self.identity.sign).freeze(
             freeze
@@ -232,22 +244,25 @@ class Node:
         return freeze
 
     def _hear(self, freeze: Freeze, certificates: Iterable[bytes] = ()) -> bool:
+        """Verify, store and log a freeze, and notify the holder of another holder's freeze. Return whether it
+        is new.
+        """
         if not frozen.hear(self.store, self.data_key, freeze, read_certificates(certificates)):
             return False
-        said = frozen.in_words(freeze)
-        self.store.log("frozen", said)
+        message = frozen.in_words(freeze)
+        self.store.log("frozen", message)
         if freeze.card.node_id != self.identity.node_id:
             notices.vault_frozen(self.store, freeze)
-        log.warning("event=frozen vault=%s detail=%s", freeze.vault_id, said)
+        log.warning("event=frozen vault=%s detail=%s", freeze.vault_id, message)
         return True
 
     def keys(self) -> list[HeldKey]:
-        """The keys of which this node holds certified shares, from its own store (R3)."""
+        """Return the keys of which this node holds certified shares, from its own store (R3)."""
         return [
             held_key(record, self.identity.node_id, self.data_key) for record in self.store.shares.active()
         ]
 
-    # exchange
+    # Syncing with the coordinator
 
     @property
     def transport(self) -> Transport:
@@ -259,52 +274,59 @@ class Node:
         return self._transport
 
     def deliver(self) -> None:
-        """Send what the operator decided or changed, and nothing else: the running node does the rest. Raises
-        TransportError."""
+        """Send only the operator's decisions and card changes. The running node does everything else.
+
+        Raises TransportError.
+        """
         outbox = Outbox.of_operator(self.store)
-        answer = self.transport.sync(outbox.body(self.store), 0)
-        outbox.mark_delivered(self.store, answer)
+        response = self.transport.sync(outbox.body(self.store), 0)
+        outbox.mark_delivered(self.store, response)
         self.store.unsent.note()
-        refused = [error for error in answer.errors if error.item.startswith(("decisions[", "cards["))]
+        refused = [error for error in response.errors if error.item.startswith(("decisions[", "cards["))]
         if refused:
             raise TransportError(refused[0].code, refused[0].message)
 
     def take_in_requests(self) -> None:
-        """Ask for requests that this node has not seen, and nothing else. Raises TransportError."""
-        answer = self.transport.sync(Outbox().body(self.store), 0)
+        """Fetch and check the requests that this node has not seen, and do nothing else. Raises
+        TransportError.
+        """
+        response = self.transport.sync(Outbox().body(self.store), 0)
         policy = self._current_policy()
-        for presented in answer.requests:
+        for presented in response.requests:
             self.decisions.consider(presented.documents, policy)
 
     def sync_once(self, wait_ms: int) -> bool:
-        """One exchange with the coordinator; True when it brought this node forward. Raises
-        TransportError."""
+        """Do the node's periodic work, send one sync request, and handle the response. Return whether there
+        was progress.
+
+        The coordinator may hold the request for up to `wait_ms`. Raises TransportError.
+        """
         policy = self._current_policy()
         self.decisions.review(policy)
-        if heard := self.introducing.exchange(self.transport, policy):
+        if introduced := self.introducing.exchange(self.transport, policy):
             self.decisions.review(policy)
         notices.check_expired_changes(self.store)
-        telling = self.telling.tell(policy)
+        notifying = self.telling.tell(policy)
         self.runner.enforce_deadlines()
         self.signing.enforce_deadlines()
         self.runner.erase_due(self.signing.forget)
         outbox = Outbox.collect(self.store, self.signing)
         if outbox.more or self.policy_sync.has_more:
             wait_ms = 0
-        elif telling or self.store.requests.any_refused():
+        elif notifying or self.store.requests.any_refused():
             wait_ms = min(wait_ms, _SHORT_POLL_MS)
         self.starting.asking()
-        answer = self.transport.sync(outbox.body(self.store), wait_ms)
-        taken = outbox.mark_delivered(self.store, answer)
+        response = self.transport.sync(outbox.body(self.store), wait_ms)
+        delivered = outbox.mark_delivered(self.store, response)
         self.store.unsent.note()
-        # Read again: the operator may have tightened the rules during the long poll.
-        moved = self._process(answer, self._current_policy()) or taken or heard
-        moved = self.policy_sync.exchange(self.transport, answer.policy_news) or moved
-        return moved or (not self._in_ceremony and self.signing.pairing.finish_one())
+        # The rules are read again, because the operator may have tightened them during the long poll.
+        progressed = self._process(response, self._current_policy()) or delivered or introduced
+        progressed = self.policy_sync.exchange(self.transport, response.policy_news) or progressed
+        return progressed or (not self._in_ceremony and self.signing.pairing.finish_one())
 
     @property
     def busy(self) -> bool:
-        """Whether something may come at any moment that does not wait for people."""
+        """Return whether the node has work in progress, so that it should sync at short intervals."""
         waits = self.telling.goes_on or self.policy_sync.has_more
         return waits or self.store.requests.any_refused() or self._in_ceremony
 
@@ -314,34 +336,34 @@ class Node:
             each.state == RUNNING for each in self.store.sessions.listed()
         )
 
-    def hear(self, news: Iterable[News]) -> bool:
-        """Deal with what is said by itself, and say what others wait for; True when that brought this node
-        forward.
+    def hear(self, events: Iterable[News]) -> bool:
+        """Handle pushed events, and submit the decisions and messages that other nodes are waiting for.
 
-        Raises TransportError.
+        Return whether there was progress. Raises TransportError.
         """
         policy, self._listens = self._current_policy(), True
-        moved = self._take_in(list(news), policy, again=False)
+        progressed = self._take_in(list(events), policy, again=False)
         with self.store.database.steady():
             outbox = Outbox.collect(self.store, self.signing)
         urgent = outbox.urgent
         self.has_more = outbox != urgent or self.starting.has_to_ask
         if not urgent.lists:
-            return moved
-        return urgent.mark_delivered(self.store, self.transport.hand_in(urgent.items())) or moved
+            return progressed
+        return urgent.mark_delivered(self.store, self.transport.hand_in(urgent.items())) or progressed
 
     def run(self, pause: Callable[[float], None]) -> None:
-        """Exchange for ever; calls that fail are repeated with growing pauses.
+        """Run the node's main loop for ever. Failed requests are retried with backoff, for which `pause`
+        sleeps.
 
         Raises NodeError not_enrolled at once, and TakenOver.
         """
-        back_off, listening = BackOff(), Listening(self)
+        back_off, event_loop = BackOff(), Listening(self)
         _ = self.transport
         while True:
             began = time.monotonic()
             try:
                 self.handing_back.look(self.transport)
-                moved = listening.step()
+                progressed = event_loop.step()
             except TransportError as error:
                 self.handing_back.site_was_away()
                 seconds = back_off.next_pause()
@@ -356,118 +378,153 @@ class Node:
             except TakenOver:
                 raise
             except NodeError as error:
-                # The clock is behind (R15), or a pin was tampered with: nothing is done until that is put
-                # right.
+                # The clock is behind (R15), or a pin was tampered with. The node does nothing until that is
+                # fixed.
                 log.error("event=stopped code=%s detail=%s", error.code, plain(error.message))
                 pause(back_off.next_pause())
                 continue
-            if moved or time.monotonic() - began > 0.5:
+            if progressed or time.monotonic() - began > 0.5:
                 back_off.succeeded()
             else:
-                # Answered at once with nothing new: do not spin, whatever the other side does.
+                # The coordinator responded at once with nothing new. The node must not spin, whatever the
+                # coordinator does.
                 pause(back_off.next_pause())
 
-    # what comes in
+    # Handling responses and events
 
-    def _process(self, answer: Answer, policy: Policy) -> bool:
-        # An Erase is verified against the policy and Main group of its time, so it comes before later news.
-        moved = self.erasing.take(answer.erasures)
-        # Before `closed`, which may forget the request that names what a certificate retires (R26).
-        moved = self.runner.known_certificates(answer.certificates) or moved
-        # Before `closed` too: a rejection that ended the request binds this node for ever (R13).
-        moved = self.following.take(answer.passkeys) or moved
-        moved = self.following.follow(policy) or moved
-        moved = self.telling.take(answer.codes, policy) or moved
-        for shown in answer.freezes:
+    def _process(self, response: Answer, policy: Policy) -> bool:
+        """Handle all parts of a sync response, in a fixed order. Return whether there was progress."""
+        # An Erase is verified against the policy and Main group of its time, so it comes before later
+        # updates.
+        progressed = self.erasing.take(response.erasures)
+        # Certificates come before `closed`, which may delete the request that names what a certificate
+        # retires (R26).
+        progressed = self.runner.known_certificates(response.certificates) or progressed
+        # Passkey votes come before `closed` too: a rejection that ended the request binds this node for ever
+        # (R13).
+        progressed = self.following.take(response.passkeys) or progressed
+        progressed = self.following.follow(policy) or progressed
+        progressed = self.telling.take(response.codes, policy) or progressed
+        for shown in response.freezes:
             try:
-                moved = self._hear(shown.freeze, shown.certificates) or moved
+                progressed = self._hear(shown.freeze, shown.certificates) or progressed
             except Refusal as refusal:
                 log.warning("event=freeze_refused code=%s detail=%s", refusal.code, plain(refusal.message))
-        moved = self._take_in([answer], policy, again=True) or moved
-        self._watch_audit(answer)
-        return moved
+        progressed = self._take_in([response], policy, again=True) or progressed
+        self._watch_audit(response)
+        return progressed
 
-    def _take_in(self, answers: Sequence[Answer], policy: Policy, *, again: bool) -> bool:
-        """Requests and ceremonies. again: a known request that is shown is open again, and not just late."""
-        moved = False
-        # In their order: the messages of a first round come right after the order to start.
-        for together, found in groupby(answers, _is_short):
-            if not together:
-                moved = sum(self._take_part(each, policy, again=again) for each in found) > 0 or moved
+    def _take_in(self, updates: Sequence[Answer], policy: Policy, *, again: bool) -> bool:
+        """Handle the requests and ceremonies in `updates`, several in one transaction where possible.
+
+        `from_sync` is true for a sync response. A known request in it has been reopened, whereas in a pushed
+        event it may merely be late. Return whether there was progress.
+        """
+        progressed = False
+        # The order is preserved, because the messages of a first round come right after the start order.
+        for may_share, run in groupby(updates, _is_short):
+            if not may_share:
+                progressed = (
+                    sum(self._take_part(update, policy, again=again) for update in run) > 0 or progressed
+                )
                 continue
-            while some := list(islice(found, _TOGETHER)):
-                # Each commit waits for the disk.
+            while batch := list(islice(run, _TOGETHER)):
+                # Updates share a transaction, because each commit waits for the disk.
                 with self.signing.written():
                     self.store.unsent.note()
-                    moved = sum(self._take_part(each, policy, again=again) for each in some) > 0 or moved
-        return moved
+                    progressed = (
+                        sum(self._take_part(update, policy, again=again) for update in batch) > 0
+                        or progressed
+                    )
+        return progressed
 
-    def _take_part(self, answer: Answer, policy: Policy, *, again: bool) -> bool:
-        moved = bool(answer.closed)
-        if answer.closed:
-            self._close(answer.closed)
-        for messages in answer.messages:
-            # Anew for each: the operator may decide otherwise at any moment (R13).
+    def _take_part(self, update: Answer, policy: Policy, *, again: bool) -> bool:
+        """Handle the closed requests, messages, aborts, ends, new requests and start orders of one update."""
+        progressed = bool(update.closed)
+        if update.closed:
+            self._close(update.closed)
+        for messages in update.messages:
+            # The read cache is renewed for each round, because the operator may reject or withdraw at any
+            # moment (R13).
             with self.store.database.steady():
-                moved = self.signing.receive(messages) or moved
-                moved = self._report(messages.session_id, self.runner.receive(messages)) or moved
-        for abort in answer.aborts:
-            moved = self.signing.peer_abort(abort) or moved
-            moved = self._report(abort.session_id, self.runner.peer_abort(abort)) or moved
-        for ended in answer.ended:
+                progressed = self.signing.receive(messages) or progressed
+                progressed = self._report(messages.session_id, self.runner.receive(messages)) or progressed
+        for abort in update.aborts:
+            progressed = self.signing.peer_abort(abort) or progressed
+            progressed = self._report(abort.session_id, self.runner.peer_abort(abort)) or progressed
+        for ended in update.ended:
             if self.signing.ended(ended) or self.runner.ended(ended):
                 session, state = ended.session_id[:16], plain(ended.state)
                 log.info("event=ceremony_ended session=%s state=%s", session, state)
-                moved = True
-        for presented in answer.requests:
+                progressed = True
+        for presented in update.requests:
             if again or self.store.requests.get(presented.documents.digest) is None:
-                approved = self.signing.prepare if self._listens else None
-                moved = self.decisions.consider(presented.documents, policy, approved) or moved
-        for start in answer.starts:
-            moved = self.starting.follow(start, policy, asked=again) or moved
-        return moved
+                on_approved = self.signing.prepare if self._listens else None
+                progressed = self.decisions.consider(presented.documents, policy, on_approved) or progressed
+        for start in update.starts:
+            progressed = self.starting.follow(start, policy, asked=again) or progressed
+        return progressed
 
-    def _close(self, ended: Iterable[Closed]) -> None:
-        # Together: each commit waits for the disk.
+    def _close(self, closed_requests: Iterable[Closed]) -> None:
+        """Record that the coordinator has closed these requests, and delete what is no longer needed for
+        them.
+        """
+        # One transaction covers all requests, because each commit waits for the disk.
         with self.store.database.transaction():
-            for each in ended:
-                self._note_export(each.digest, each.state)
-                self._note_failed_change(each)
-                self.store.request_ids.close(each.digest, each.state)
-                self.store.requests.close(each.digest, each.state)
-                self.store.passkeys.forget_refused(each.digest)
-                self.store.introductions.forget(each.digest)
-                self.signing.forget_prepared(each.digest)
+            for closed in closed_requests:
+                self._note_export(closed.digest, closed.state)
+                self._note_failed_change(closed)
+                self.store.request_ids.close(closed.digest, closed.state)
+                self.store.requests.close(closed.digest, closed.state)
+                self.store.passkeys.forget_refused(closed.digest)
+                self.store.introductions.forget(closed.digest)
+                self.signing.forget_prepared(closed.digest)
 
     def _note_failed_change(self, closed: Closed) -> None:
+        """Notify the holder if a governance change that this node approved was closed without success."""
         change = self.store.pending_changes.get(closed.digest)
         if change is not None and closed.state != _SUCCEEDED:
             notices.change_not_verified(self.store, change, f"the coordinator reports it as {closed.state}")
 
     def _note_export(self, digest: str, state: str) -> None:
-        """R19: whoever was asked remembers that the private keys have left, dealt with it or not."""
+        """Mark the vault as exported if a successful request was an Export, even if this node did not take
+        part (R19).
+        """
         record = self.store.requests.get(digest)
         if state == _SUCCEEDED and record is not None and record.manifest:
             intent = Intent.parse(record.intent.encode())
             if intent.export is not None:
                 self.store.anchors.mark_exported(intent.vault_id, self.store.now())
 
-    def _watch_audit(self, answer: Answer) -> None:
-        if answer.audit is None:
+    def _watch_audit(self, response: Answer) -> None:
+        """Countersign the audit log checkpoint in a sync response, or log an alarm if it contradicts an
+        earlier one.
+        """
+        if response.audit is None:
             return
         identity, time = self.identity, self.store.now()
         with self.store.database.transaction():
-            word = audit_watch.consider(
-                self.store.audit_words, answer.audit, node_id=identity.node_id, sign=identity.sign, time=time
+            statement = audit_watch.consider(
+                self.store.audit_words,
+                response.audit,
+                node_id=identity.node_id,
+                sign=identity.sign,
+                time=time,
             )
-            if word is not None and word.verdict in audit_watch.ALARMS:
-                message = f"{audit_watch.ALARMS[word.verdict]}: row {word.checkpoint.sequence}"
-                self.store.log(word.verdict, message)
-                log.error("event=%s sequence=%d detail=%s", word.verdict, word.checkpoint.sequence, message)
+            if statement is not None and statement.verdict in audit_watch.ALARMS:
+                message = f"{audit_watch.ALARMS[statement.verdict]}: row {statement.checkpoint.sequence}"
+                self.store.log(statement.verdict, message)
+                log.error(
+                    "event=%s sequence=%d detail=%s",
+                    statement.verdict,
+                    statement.checkpoint.sequence,
+                    message,
+                )
 
-    def _report(self, session_id: str, moved: bool) -> bool:
+    def _report(self, session_id: str, progressed: bool) -> bool:
+        """Log the state of a session if it has progressed, and return `progressed`."""
         record = self.store.sessions.get(session_id)
-        if moved and record is not None:
+        if progressed and record is not None:
             log.info(
                 "event=session session=%s state=%s round=%d code=%s detail=%s",
                 session_id[:16],
@@ -476,12 +533,12 @@ class Node:
                 record.code or "ok",
                 plain(record.message),
             )
-        return moved
+        return progressed
 
-    # local rules
+    # Local rules
 
     def _current_policy(self) -> Policy:
-        """The rules on disk; a file that is not valid allows nothing until it is put right."""
+        """Return the local rules from policy.toml. An invalid file allows nothing until it is fixed."""
         try:
             policy = self.policy()
         except NodeError as error:
@@ -497,6 +554,9 @@ class Node:
         return policy
 
 
-def _is_short(answer: Answer) -> bool:
-    """Whether it may share a transaction with others. Messages may not: a ban is written by itself (R31)."""
-    return not answer.messages and len(answer.requests) <= _TOGETHER
+def _is_short(update: Answer) -> bool:
+    """Return whether an update may share a transaction with others.
+
+    One with protocol messages may not, because a ban must be committed by itself (R31).
+    """
+    return not update.messages and len(update.requests) <= _TOGETHER

@@ -1,4 +1,7 @@
-"""Events that a holder has to hear of although no approval is asked for: they are logged and queued here."""
+"""The texts of notices: events that the holder must learn of although no approval is asked for.
+
+The functions here queue the notices, and `signers/vault/telling.py` sends them.
+"""
 
 from signers.checks import frozen
 from signers.checks.delay import DELAYED
@@ -15,7 +18,7 @@ from wire.freeze import Freeze
 from wire.intent import Intent
 from wire.policy import VaultPolicy
 
-# The setting that holds the sealed address of the holder's notification channel.
+# This setting holds the encrypted address of the holder's notification channel.
 CHANNEL = "channel"
 _HOUR_MS = 3600 * 1000
 
@@ -43,11 +46,13 @@ def approved_by_rule(store: Store, intent: Intent) -> None:
     if not store.setting(CHANNEL):
         return
     key = f"{DUPLICATE} {intent.vault_id} {store.now() // _HOUR_MS}"
-    # An API client that signed two external ids means two payments.
+    # If an API client has signed two external ids, it intends two payments.
     if store.notices.has(key) or requester_of(store, intent.digest().hex()).api_key:
         return
-    if found := duplicates.warnings(store, intent):
-        text = f"Your rule has approved request {intent.request_id} of vault {intent.vault_id}.\n{found[0]}"
+    if messages := duplicates.warnings(store, intent):
+        text = (
+            f"Your rule has approved request {intent.request_id} of vault {intent.vault_id}.\n{messages[0]}"
+        )
         store.notices.add(Notice(key, text, store.now()))
 
 

@@ -1,4 +1,4 @@
-"""A set's pairs for ECDSA: stored unfinished before `prepared`, and finished when nobody waits (R25)."""
+"""The pairwise ECDSA secrets of a share set: stored before `prepared`, and finished when idle (R25)."""
 
 import logging
 
@@ -15,19 +15,20 @@ PENDING_PAIRS = "pending pairs"
 
 
 class Pairing:
-    """The pairs of one node."""
+    """The loader of one node's pairwise ECDSA secrets, which finishes their computation when needed."""
 
     def __init__(self, store: Store, node_id: str, data_key: DataKey) -> None:
         self._shares = store.shares
         self._node_id = node_id
         self._data_key = data_key
-        # By the session that made them. A signature tries again; a node that is idle would do nothing else.
+        # These are the session ids of the sets whose computation failed. A signature tries again, but an idle
+        # node does not, or it would do nothing else.
         self._failed: set[str] = set()
 
     def open(self, record: ShareRecord) -> Pairs | None:
-        """The set's pairs, finished now if they were not; None where it has none (R30).
+        """Decrypt the pairwise secrets of a share set, and finish them first if they are still pending.
 
-        Raises NodeError (see DataKey.open), EncodingError.
+        Return None if the set has none (R30). Raises NodeError as `DataKey.open` does, or EncodingError.
         """
         place = share_place(record, self._node_id, "pairs")
         if pending := self._shares.pending_pairs(record.session_id):
@@ -39,7 +40,9 @@ class Pairing:
         return Pairs.parse(self._data_key.open(place, sealed)) if sealed else None
 
     def finish_one(self) -> bool:
-        """Finish those of one set, so that no signature has to; False when there is none left to try."""
+        """Finish the pairwise secrets of one set, so that no signature has to. Return False if none is left
+        to try.
+        """
         for record in self._shares.with_pending_pairs():
             if record.session_id not in self._failed:
                 try:

@@ -1,8 +1,8 @@
-"""The exchange of policy statements with the coordinator (wire.policy_statement).
+"""The exchange of policy statements with the coordinator (`wire/policy_statement.py`).
 
-The node sends its statement for a vault whenever that changes, and when the coordinator announces news. The
-response has the governance changes that the node lacks, the vault's signing groups, and the statements of the
-other nodes. The node verifies all of it.
+The node sends its statement for a vault whenever that changes, and when the coordinator announces an update.
+The response has the governance changes that the node lacks, the vault's signing groups, and the statements of
+the other nodes. The node verifies all of it.
 """
 
 import logging
@@ -36,7 +36,7 @@ _VAULTS_PER_TURN = 4
 
 
 class PolicySync:
-    """The policy statements of one unlocked node."""
+    """The queue of vaults whose policy statement one unlocked node has to exchange."""
 
     def __init__(
         self, store: Store, identity: Identity, data_key: DataKey, checks: Checks, erasing: Erasing
@@ -47,9 +47,10 @@ class PolicySync:
         self._checks = checks
         self._erasing = erasing
         self._due: dict[str, None] = {}
-        # Vaults whose last statement has an open ceremony: the ceremony may end without a new certificate.
+        # These vaults' last statement reports an open ceremony, which may end without a new certificate.
         self._unsettled: set[str] = set()
-        # By certificate hash, because a vault that is refreshed daily has thousands.
+        # This caches the parsed sets by certificate hash, because a vault that is refreshed daily has
+        # thousands.
         self._sets: dict[bytes, KnownSet | None] = {}
         self._started = False
         self._paused_until = 0.0
@@ -60,7 +61,10 @@ class PolicySync:
         return bool(self._due or self._store.anchors.changed) and time.monotonic() >= self._paused_until
 
     def exchange(self, transport: Transport, announced: Iterable[str]) -> bool:
-        """Exchange the statements that are due. announced: vault ids. Return whether a change was applied."""
+        """Exchange the statements that are due, and return whether a governance change was applied.
+
+        `announced` holds the ids of the vaults for which the coordinator has announced an update.
+        """
         self._collect(announced)
         applied = False
         for vault_id in list(self._due)[:_VAULTS_PER_TURN]:
@@ -73,7 +77,7 @@ class PolicySync:
             except TakenOver:
                 raise
             except NodeError as error:
-                # Last in the queue, so that one vault cannot block the others.
+                # The vault goes to the end of the queue, so that it cannot block the others.
                 self._due[vault_id], self._paused_until = None, time.monotonic() + _PAUSE_S
                 detail = plain(error.message, 500)
                 log.warning(
@@ -82,6 +86,9 @@ class PolicySync:
         return applied
 
     def _collect(self, announced: Iterable[str]) -> None:
+        """Queue the vaults in which this node has held a share, if they were announced or their statement
+        changed.
+        """
         store, announced = self._store, set(announced)
         candidates, store.anchors.changed = store.anchors.changed | announced | self._unsettled, set()
         if not self._started:
@@ -102,19 +109,22 @@ class PolicySync:
         return True
 
     def _exchange(self, transport: Transport, vault_id: str) -> bool:
+        """Send one vault's statement, and verify and apply the response. Return whether the governance
+        changed.
+        """
         anchor = self._anchor(vault_id)
         sent = self._statement(anchor)
-        news = transport.policies(sent)
-        proofs = Proofs(self._store.anchors, self._data_key, anchor, read_certificates(news.certificates))
+        response = transport.policies(sent)
+        proofs = Proofs(self._store.anchors, self._data_key, anchor, read_certificates(response.certificates))
         # An Erase is verified against the policy of its time.
-        self._erasing.take(news.erasures)
+        self._erasing.take(response.erasures)
         # The changes come before the rosters: a node refuses a change that an older set of Main decided.
-        self._checks.apply_changes(vault_id, proofs, news.decrees)
-        rosters = [self._certified(anchor, proofs, each) for each in news.groups]
+        self._checks.apply_changes(vault_id, proofs, response.decrees)
+        rosters = [self._certified(anchor, proofs, each) for each in response.groups]
         own = self._statement(self._anchor(vault_id))
         self._unsettled = self._unsettled - {vault_id} | ({vault_id} if own.open_ceremony else set())
         if own == sent:
-            gaps = enforcement.gaps(own, self._known_sets(vault_id), rosters, news.statements)
+            gaps = enforcement.gaps(own, self._known_sets(vault_id), rosters, response.statements)
             self._store.policy_status.save(PolicyStatus(own, tuple(gaps)))
         else:
             self._due[vault_id] = None
@@ -122,13 +132,13 @@ class PolicySync:
 
     def _known_sets(self, vault_id: str) -> list[KnownSet]:
         """Return every certified set of the vault that can sign."""
-        found = []
+        sets = []
         for certificate_hash, group_id in self._store.anchors.sets(vault_id):
             if certificate_hash not in self._sets:
                 self._sets[certificate_hash] = self._read_set(certificate_hash)
             if known := self._sets[certificate_hash]:
-                found.append(known._replace(group_id=group_id))
-        return found
+                sets.append(known._replace(group_id=group_id))
+        return sets
 
     def _read_set(self, certificate_hash: bytes) -> KnownSet | None:
         certificate = self._store.anchors.certificate(certificate_hash, self._data_key)
@@ -137,6 +147,7 @@ class PolicySync:
         return KnownSet("", context.epoch, context.threshold, frozenset(holders_of(certificate)))
 
     def _certified(self, anchor: Anchor, proofs: Proofs, shown: ShownGroup) -> Manifest:
+        """Parse a roster, verify it against its certificate, and store the certificate as trusted."""
         manifest = Manifest.parse(shown.manifest.encode())
         certificate = proofs.certified(shown.certificate_hash, "source_not_certified")
         if (certificate.statement.context.manifest_hash, anchor.vault_id) != (
@@ -154,6 +165,7 @@ class PolicySync:
         return record.anchor
 
     def _statement(self, anchor: Anchor) -> PolicyStatement:
+        """Return this node's signed statement of the policy, Main group and share sets that it enforces."""
         anchors, vault_id = self._store.anchors, anchor.vault_id
         groups = []
         for group_id in anchors.groups(vault_id):

@@ -1,12 +1,12 @@
-"""Drives ceremonies: from the checked request to the final certificate, one durable step at a time.
+"""The runner of ceremonies that create shares, from the checked request to the final certificate.
 
-A step reads what the other participants sent, lets the protocol advance, and writes new state, outgoing bytes
-and the pending share in one transaction (R23); only then is anything sent. A node that is killed at any point
-goes on from the last transaction with the same bytes.
+Each step reads the other participants' messages, advances the protocol, and writes the new state, the
+outgoing messages and the pending share in one transaction (R23). Nothing is sent before that commit. A node
+that is killed at any point resumes from its last transaction and sends the same bytes.
 
-Until it signs `prepared` a node leaves on any fault. From then on the set may become final with or without
-it: the session then waits, as long as it takes, for messages, for the certificate, or for another attempt
-before which the node abandons the set (R26).
+Until it has signed `prepared`, a node aborts on any fault. After that the node is bound, because the set may
+become final with or without it. The session then waits, for as long as it takes, for messages, for the
+certificate, or for another attempt, before which the node abandons the set (R26).
 """
 
 import time
@@ -52,7 +52,7 @@ _MAX_TEXT = 500
 
 
 class Runner:
-    """The ceremonies of one unlocked node. One thread uses it at a time."""
+    """The runner of one unlocked node's ceremonies that create shares. It is not thread-safe."""
 
     def __init__(self, store: Store, identity: Identity, data_key: DataKey, checks: Checks) -> None:
         self._store = store
@@ -63,10 +63,14 @@ class Runner:
         self._settlement = Settlement(store, identity, data_key, self._ceremonies)
         self._hello = HelloRound(store, checks, self._ceremonies, self._settlement)
 
-    # starting
+    # Starting
 
     def start(self, start: Start, checked: CheckedRequest) -> None:
-        """Write the first message of an attempt of a request that `Checks.start` let pass. Raises Refusal."""
+        """Start an attempt, and store its state and first message. The request must have passed
+        `Checks.start`.
+
+        Raises Refusal.
+        """
         context = self._checks.session_context(checked, start)
         if context.session_id().hex() != start.session_id:
             raise Refusal("session_id_mismatch", "the session id does not follow from the request (R20)")
@@ -85,7 +89,8 @@ class Runner:
         sealed = self._ceremonies.seal(ceremony, machine)
         now = self._store.now()
         with self._store.database.transaction():
-            # R13: once more, for the command line may have rejected meanwhile; later it ends the session.
+            # R13: this is checked again, because the operator may have rejected in the meantime. A later
+            # rejection aborts the session.
             self._checks.keep_rejections(checked.manifest, checked.source_manifest, checked.digest)
             if not self._store.requests.enter_attempt(context.digest.hex(), start.attempt):  # R20
                 raise Refusal("stale_attempt", "this node already entered this attempt or a later one")
@@ -119,7 +124,9 @@ class Runner:
         )
 
     def _own_share(self, ceremony: Ceremony) -> KeyShare | None:
-        """The share that this node deals."""
+        """Decrypt the share that this node deals, or return None if it deals no share. Raises Refusal
+        no_share.
+        """
         source = ceremony.intent.source
         if source is None or not ceremony.deals:
             return None
@@ -129,7 +136,7 @@ class Runner:
         return open_share(record, self._identity.node_id, self._data_key)
 
     def _brought_keys(self, ceremony: Ceremony) -> tuple[bytes, ...]:
-        """The private keys that this node brings in, one for each curve."""
+        """Decrypt the private keys that this node imports, one per curve. Raises Refusal no_private_key."""
         intent = ceremony.intent
         if intent.importer is None or not ceremony.deals:
             return ()
@@ -140,7 +147,9 @@ class Runner:
         return tuple(secret[at : at + SCALAR_SIZE] for at in range(0, len(secret), SCALAR_SIZE))
 
     def _make_room(self, ceremony: Ceremony) -> None:
-        """Leave what cannot go on beside the new attempt (R24, R26). Raises Refusal."""
+        """Leave the sessions and abandon the sets that conflict with a new attempt (R24, R26). Raises
+        Refusal.
+        """
         target = ceremony.intent.target
         held = self._store.shares.of_group(target.group_id)
         fresh = ceremony.intent.source is None
@@ -159,18 +168,20 @@ class Runner:
                 self._settlement.abandon(session_id)
 
     def _step_aside(self, record: SessionRecord, code: str, message: str) -> None:
-        """End a session, or let it wait when it is bound; in the caller's transaction."""
+        """Abort a session, or set it to waiting if the node is bound to it, in the caller's transaction."""
         if self._ceremonies.stage(record) in (PREPARED, ACTIVATED):
             self._store.sessions.wait(record.session_id, code, message)
         else:
             self._store.sessions.leave(record.session_id, ABORTED, code, message)
             self._ceremonies.forget(record.session_id)
 
-    # advancing
+    # Advancing
 
     def receive(self, messages: RoundMessages) -> bool:
-        """Process a round's messages; True when the session moved or ended. Faults end it with a signed
-        ABORT while it is not bound."""
+        """Process the messages of a round, and return whether the session advanced or ended.
+
+        A fault ends the session with a signed ABORT, unless the node is already bound to it.
+        """
         record = self._store.sessions.get(messages.session_id)
         if record is None or record.state not in GOES_ON:
             return False
@@ -182,16 +193,21 @@ class Runner:
             keep_evidence(self._store, record, error)
             return self._fault(record, error)
         except (MPCError, NodeError) as error:
-            # A refusal that became due, or own state that does not open.
+            # A check has refused the request by now, or this node's own state cannot be decrypted.
             message = error.message if isinstance(error, NodeError) else str(error)
             return self._fault(record, SessionAbort(error.code, message), own=True)
         except BaseException:
-            # Memory may be ahead of the store: forget it, the store is the truth (R23).
+            # The state in memory may be ahead of the store. It is dropped, because the store is authoritative
+            # (R23).
             self._ceremonies.forget(record.session_id)
             raise
 
     def _receive(self, record: SessionRecord, messages: RoundMessages) -> bool:
-        # Here too: between two exchanges the machine may have slept for hours (R15).
+        """Verify a round's envelopes, advance the protocol, and commit the new state with the outgoing
+        messages.
+        """
+        # The deadline is checked here too, because the computer may have slept for hours between two syncs
+        # (R15).
         self._check_deadline(record)
         ceremony = self._ceremonies.of(record)
         if messages.round > record.round:
@@ -218,15 +234,15 @@ class Runner:
             pairs = self._data_key.seal(place, step.pairs.encode())
         sealed = self._ceremonies.seal(ceremony, machine)
         with self._store.database.transaction():
-            moved = self._store.sessions.advance(
+            advanced = self._store.sessions.advance(
                 record.session_id,
                 from_round=record.round,
                 to_round=machine.round,
                 sealed=sealed,
                 compute_us=_micros_since(began),
             )
-            if not moved:
-                # The command line ended it meanwhile.
+            if not advanced:
+                # A CLI command has ended the session in the meantime.
                 self._ceremonies.forget(record.session_id)
                 return False
             self._store.sessions.keep_incoming(record.session_id, envelopes.values())
@@ -245,26 +261,34 @@ class Runner:
         return True
 
     def _activate(self, ceremony: Ceremony, session_id: str) -> None:
-        """All prepared signatures are here, and the message that is queued next says `activated` (R25)."""
+        """Mark the set as activated, before the `activated` message is queued. All have signed `prepared`
+        (R25).
+        """
         held = self._store.shares.of_group(ceremony.intent.target.group_id)
         if not set_rules.may_activate(held, session_id):
             raise SessionAbort("set_superseded", "this node has gone on to another set of the group")
         self._store.shares.set_activated(session_id)
 
     def _check_replay(self, record: SessionRecord, envelopes: Mapping[int, Envelope]) -> None:
-        """An old message again is harmless; another one for the same slot is evidence against its sender
-        (R22)."""
+        """Compare envelopes of a past round with the stored ones. Raises Equivocation if one differs.
+
+        A repeated message is harmless, but a different one is evidence against its sender (R22).
+        """
         for sender, envelope in envelopes.items():
-            kept = self._store.sessions.incoming(record.session_id, envelope.round, sender)
-            if kept is not None:
-                check_same(Envelope.parse(kept), envelope)
+            stored = self._store.sessions.incoming(record.session_id, envelope.round, sender)
+            if stored is not None:
+                check_same(Envelope.parse(stored), envelope)
 
     def _pending(self, record: SessionRecord, ceremony: Ceremony, step: Step) -> ShareRecord | None:
-        """The checks before `prepared`, and the share to store with it. Raises Refusal, SessionAbort."""
+        """Run the checks that precede `prepared`, and return the encrypted share to store, if this step has
+        one.
+
+        Raises Refusal or SessionAbort.
+        """
         share, target = step.pending, ceremony.intent.target
         if record.round != ROUND_DEAL or (share is None and ceremony.receives):
-            return None  # not this round, or the message is a complaint
-        self._checks.check_time(ceremony.intent)  # R15: once more before `prepared`
+            return None  # This is another round, or this node's message is a complaint.
+        self._checks.check_time(ceremony.intent)  # R15: the expiry is checked again before `prepared`.
         held = self._store.shares.of_group(target.group_id)
         if not set_rules.may_prepare(held, target.group_id, target.epoch, self._hello.void(ceremony)):
             raise SessionAbort("set_superseded", "this node has another set of this group by now")
@@ -279,17 +303,19 @@ class Runner:
         place = share_place(draft, self._identity.node_id)
         return replace(draft, sealed=self._data_key.seal(place, share.encode()))
 
-    # faults
+    # Faults
 
     def _fault(self, record: SessionRecord, reason: SessionAbort, *, own: bool = False) -> bool:
-        """End the session, unless the node is bound by what it signed. own: a fault of this node itself.
+        """Abort a session after a fault, unless the node is bound by what it has signed. Return whether it
+        was aborted.
 
-        Bytes that nobody signed cannot undo a `prepared` signature, and nothing undoes `activated` (R26).
+        `own` is true if the fault is this node's own. Bytes that nobody has signed cannot undo a `prepared`
+        signature, and nothing undoes `activated` (R26).
         """
         self._ceremonies.forget(record.session_id)
         stage = self._ceremonies.stage(record)
         if stage and reason.code == STORAGE_FAILED:
-            raise reason  # a disk can be freed; what the node is bound by is written already
+            raise reason  # Disk space can be freed, and what binds the node is already stored.
         if stage == ACTIVATED or (stage == PREPARED and not reason.blamed and not own):
             if self._store.sessions.note(record.session_id, reason.code, reason.message[:_MAX_TEXT]):
                 self._store.log(reason.code, f"session {record.session_id} goes on: {reason.message}")
@@ -297,18 +323,21 @@ class Runner:
         self.abort(record, reason)
         return True
 
-    # ending
+    # Ending
 
     def ended(self, ended: Ended) -> bool:
-        """The coordinator says that a session is over. A certificate is believed once it verifies, nothing
-        else is: without one, a bound session waits. True when something changed."""
+        """Handle the coordinator's report that a session has ended, and return whether anything changed.
+
+        The node trusts only a certificate that verifies. Without one, a session to which it is bound keeps
+        waiting.
+        """
         record = self._store.sessions.get(ended.session_id)
         if record is None:
             return False
-        goes_on = record.state in GOES_ON
-        bound = goes_on and self._ceremonies.stage(record) in (PREPARED, ACTIVATED)
+        is_active = record.state in GOES_ON
+        bound = is_active and self._ceremonies.stage(record) in (PREPARED, ACTIVATED)
         code, message = f"ended_{ended.state}", ended.reason[:_MAX_TEXT]
-        if goes_on and ended.certificate:
+        if is_active and ended.certificate:
             try:
                 self._settlement.conclude(record, Certificate.parse(ended.certificate))
                 bound = False
@@ -324,28 +353,30 @@ class Runner:
         return True
 
     def peer_abort(self, abort: PeerAbort) -> bool:
-        """Another participant left: the ceremony cannot go on without it. True when a running session ended
-        or waits from now on."""
+        """Handle another participant's signed ABORT, after which the ceremony cannot continue.
+
+        Return whether a running session was aborted or set to waiting.
+        """
         record = self._store.sessions.get(abort.session_id)
         if record is None or record.state != RUNNING:
             return False
         try:
             envelope = self._ceremonies.talk(self._ceremonies.of(record)).hear_abort(abort.envelope)
-            said = Abort.parse(envelope.body)
+            reason = Abort.parse(envelope.body)
         except (NodeError, MPCError, CanonicalError, WireError) as error:
             self._store.log("bad_abort", f"session {abort.session_id}: {error}")
             return False
-        message = plain(f"participant {envelope.sender} left: {said.code}: {said.message}")
+        message = plain(f"participant {envelope.sender} left: {reason.code}: {reason.message}")
         with self._store.database.transaction():
             self._step_aside(record, "peer_aborted", message[:_MAX_TEXT])
         return True
 
     def reject(self, digest: str, reason: str) -> None:
-        """The operator rejects: the ceremonies of this request end here and now (R13)."""
+        """Abort the request's ceremonies at once, because the operator has rejected it (R13)."""
         self._take_back(digest, SessionAbort("rejected", f"the operator of this node rejected: {reason}"))
 
     def withdrawn(self, digest: str) -> None:
-        """The operator takes its approval back (R13)."""
+        """Abort the request's ceremonies at once, because the operator has withdrawn the approval (R13)."""
         self._take_back(digest, SessionAbort("withdrawn", "the operator of this node took its approval back"))
 
     def _take_back(self, digest: str, reason: SessionAbort) -> None:
@@ -354,7 +385,9 @@ class Runner:
                 self._fault(record, reason, own=True)
 
     def abort(self, record: SessionRecord, reason: SessionAbort) -> None:
-        """Leave a session, tell the others, and keep a note of why; a prepared set is abandoned."""
+        """Leave a session, log the reason, and queue a signed ABORT for the others. A prepared set is
+        abandoned.
+        """
         talk = self._ceremonies.talk(self._ceremonies.of(record))
         message = reason.message[:_MAX_TEXT]
         with self._store.database.transaction():
@@ -365,13 +398,14 @@ class Runner:
                 )
                 if stage == PREPARED:
                     self._settlement.abandon(record.session_id)
-                # Whoever left says nothing else: an unsent `prepared` is of no use to anybody (R13).
+                # A node that has left sends nothing else. An undelivered `prepared` is of no use to anybody
+                # (R13).
                 self._store.sessions.withdraw(record.session_id)
                 self._store.sessions.queue(record.session_id, talk.say_abort(record.round, reason))
         self._ceremonies.forget(record.session_id)
 
     def enforce_deadlines(self) -> None:
-        """Stop what runs longer than a ceremony may (R15), by this node's own clock from its own start."""
+        """Abort or set to waiting the sessions that have run too long, by this node's own clock (R15)."""
         for record in self._store.sessions.going_on():
             if record.state == RUNNING and self._store.now() - record.started_at > DEADLINE_MS:
                 if self._ceremonies.stage(record) in (PREPARED, ACTIVATED):
@@ -380,23 +414,24 @@ class Runner:
                     self.abort(record, _too_late())
 
     def _check_deadline(self, record: SessionRecord) -> None:
-        # Whoever is bound goes on however late the messages come.
+        # A node that is bound continues, however late the messages arrive.
         if self._store.now() - record.started_at > DEADLINE_MS and not self._ceremonies.stage(record):
             raise _too_late()
 
-    # share sets
+    # Share sets
 
     def retire_group(self, intent: Intent, policy: VaultPolicy) -> list[str]:
-        """Carry out a verified Erase; see Settlement.retire_group."""
+        """Carry out a verified Erase, as `Settlement.retire_group` describes."""
         return self._settlement.retire_group(intent, policy)
 
     def erase_due(self, forget: Callable[[str], None]) -> bool:
-        """Wipe the shares whose grace is over (R26); see Settlement.erase_due."""
+        """Erase the shares whose grace period has ended (R26), as `Settlement.erase_due` describes."""
         return self._settlement.erase_due(forget)
 
     def known_certificates(self, certificates: Iterable[bytes]) -> bool:
-        """Final certificates that the coordinator shows unasked (R26, R30); True when something came of
-        it."""
+        """Handle final certificates that the coordinator sends unasked. Return whether anything changed (R26,
+        R30).
+        """
         return self._settlement.known_certificates(certificates)
 
 

@@ -1,4 +1,4 @@
-"""What becomes of share sets: adopted, abandoned, retired, erased, or found to be too old (R25, R26, R30)."""
+"""The life cycle of share sets: adoption, abandonment, retirement, erasure and quarantine (R25, R26, R30)."""
 
 from collections.abc import Callable, Iterable
 
@@ -30,11 +30,11 @@ _INSTRUCTION = (
 
 
 class ShareMissing(SessionAbort):
-    """A certificate that this node signed, for a set of which it has no share."""
+    """The node has signed a final certificate, but has no share of its set."""
 
 
 class Settlement:
-    """The ends of ceremonies and of share sets on one unlocked node."""
+    """The service that adopts, abandons, retires and erases the share sets of one unlocked node."""
 
     def __init__(
         self, store: Store, identity: Identity, data_key: DataKey, ceremonies: VaultCeremonies
@@ -43,14 +43,17 @@ class Settlement:
         self._identity = identity
         self._data_key = data_key
         self._ceremonies = ceremonies
-        # By certificate hash: what was dealt with, and what proved nothing, since this process began.
+        # These are the hashes of the certificates that this process has handled, and of those that it could
+        # not verify.
         self._examined: set[bytes] = set()
         self._unproved: set[bytes] = set()
 
-    # adoption
+    # Adoption
 
     def conclude(self, record: SessionRecord, certificate: Certificate) -> None:
-        """Adopt the certificate that somebody shows for a session, and end that. Raises as `adopt` does."""
+        """Adopt a final certificate that was received for a session, and finish the session. Raises as
+        `adopt` does.
+        """
         try:
             with self._store.database.transaction():
                 self.adopt(record, self._ceremonies.of(record), certificate)
@@ -61,9 +64,11 @@ class Settlement:
         self._ceremonies.forget(record.session_id)
 
     def adopt(self, record: SessionRecord, ceremony: Ceremony, certificate: Certificate) -> None:
-        """Make the set of a final certificate usable, in the caller's transaction (R25, R26).
+        """Verify a session's final certificate and make its share set usable, in the caller's transaction
+        (R25, R26).
 
-        Raises SessionAbort and InvalidCertificate when it is not this session's, or comes too late.
+        Raises InvalidCertificate, or SessionAbort if the certificate belongs to another session or comes too
+        late.
         """
         certificate.verify()
         if certificate.statement.context != ceremony.context:
@@ -74,9 +79,10 @@ class Settlement:
         self._succeeded(ceremony.intent, certificate)
 
     def _adopt_share(self, record: SessionRecord, ceremony: Ceremony, certificate: Certificate) -> None:
+        """Check that the certificate matches the share that this node prepared, and mark it as final."""
         held = self._store.shares.of_session(record.session_id)
         if held is None:
-            # It carries this node's own `activated` signature: the share was here once (N07).
+            # The certificate carries this node's own `activated` signature, so the share was here once (N07).
             raise ShareMissing(
                 "certificate_without_share", "there is a certificate, but this node has no share of the set"
             )
@@ -95,23 +101,27 @@ class Settlement:
         self._store.shares.outgrow_quarantine(held.vault_id, held.role, held.epoch)
 
     def _close_others(self, record: SessionRecord, ceremony: Ceremony) -> None:
-        """Nobody waits any more for sets that the certificate of this session makes impossible."""
+        """Close the other sessions whose share sets can no longer become final after this session's
+        certificate.
+        """
         group_id, epoch = ceremony.intent.target.group_id, ceremony.context.epoch
         for other in self._store.sessions.listed():
             if other.session_id == record.session_id or other.state == FINISHED:
                 continue
-            made = self._ceremonies.of(other)
-            if made.intent.target.group_id == group_id and made.context.epoch <= epoch:
+            other_ceremony = self._ceremonies.of(other)
+            if other_ceremony.intent.target.group_id == group_id and other_ceremony.context.epoch <= epoch:
                 self._store.sessions.close(other.session_id, "superseded", "another set is final")
 
     def _succeeded(self, intent: Intent, certificate: Certificate) -> None:
-        """Note what follows from a verified final certificate and its intent."""
+        """Record the effects of a verified final certificate on the anchor and history, and retire obsolete
+        shares.
+        """
         digest = certificate.statement.context.digest.hex()
         now = self._store.now()
         self._store.anchors.adopted(intent, certificate, self._data_key, now)
         self._store.requests.set_result(digest, SUCCEEDED)
         self._store.history.certified(digest, certificate.encode())
-        # What this node brought in is shared out now.
+        # The private keys that this node imported are now shared, so they are erased.
         if intent.importer and self._store.private_keys.erase(import_name(intent.vault_id, intent.expected)):
             self._store.scrub_later()
         request = self._store.requests.get(digest)
@@ -119,21 +129,21 @@ class Settlement:
             return
         policy = VaultPolicy.parse(request.policy.encode())
         context = certificate.statement.context
-        worthless = set_rules.to_erase(
+        obsolete = set_rules.to_erase(
             self._store.shares.of_vault(intent.vault_id),
             intent.target.group_id,
             context.epoch,
             context.session_id().hex(),
             intent.retires,
         )
-        self._store.shares.retire(worthless, now + policy.erase_grace)
+        self._store.shares.retire(obsolete, now + policy.erase_grace)
 
-    # abandoning
+    # Abandonment
 
     def abandon(self, session_id: str) -> None:
-        """Give a set up before `activated`: durable and signed, so that others need not wait (R26).
+        """Abandon a share set that is not activated yet, in the caller's transaction.
 
-        Part of the caller's transaction.
+        The node signs a statement of this, so that the others need not wait for the set (R26).
         """
         record = self._store.sessions.get(session_id)
         if record is None:
@@ -141,13 +151,14 @@ class Settlement:
         ceremony = self._ceremonies.of(record)
         self._store.shares.set_abandoned(session_id)
         self._store.sessions.leave(session_id, ABORTED, "abandoned", "this node gave the set up")
-        # `prepared` may still lie here: nobody needs it any more.
+        # The `prepared` message may still be undelivered, and nobody needs it any more.
         self._store.sessions.withdraw(session_id)
         intent = ceremony.intent
         self._sign(ABANDONED, intent.vault_id, intent.target.group_id, ceremony.context.epoch, session_id)
         self._ceremonies.forget(session_id)
 
     def _sign(self, state: str, vault_id: str, group_id: str, epoch: int, session_id: str) -> None:
+        """Sign a statement that a share set was abandoned or erased, and queue it for the coordinator."""
         statement = SetStatement(
             state=state,
             vault_id=vault_id,
@@ -159,7 +170,7 @@ class Settlement:
         ).signed_by(self._identity.sign)
         self._store.statements.add(statement, own=True)
 
-    # erasure
+    # Erasure
 
     def retire_group(self, intent: Intent, policy: VaultPolicy) -> list[str]:
         """Stop using the group that a verified Erase names, and schedule its shares for erasure.
@@ -180,15 +191,17 @@ class Settlement:
         return [each.session_id for each in held]
 
     def erase_due(self, forget: Callable[[str], None]) -> bool:
-        """Wipe the shares whose grace is over, and say so (R26, R28). True when something was erased.
+        """Erase the shares whose grace period has ended, and sign a statement for each (R26, R28).
 
-        forget: called before with the session that made a share, for whoever may have it open.
+        `forget` is first called with the id of the session that created the share, so that decrypted copies
+        are dropped. Return whether anything was erased.
         """
         due = self._store.shares.due(self._store.now())
         for record in due:
             forget(record.session_id)
             self._ceremonies.forget(record.session_id)
-            # One transaction: a crash leaves a share and no statement, or a statement and no share.
+            # With one transaction, a crash leaves either the share and no statement, or the statement and no
+            # share.
             with self._store.database.transaction():
                 self._store.shares.erase(record.session_id)
                 self._sign(ERASED, record.vault_id, record.group_id, record.epoch, record.session_id)
@@ -199,22 +212,22 @@ class Settlement:
         self._store.scrub()
         return bool(due)
 
-    # certificates that somebody shows
+    # Certificates that the coordinator sends
 
     def known_certificates(self, offered: Iterable[bytes]) -> bool:
-        """Final certificates of groups in which this node is or was a member (R26, R30).
+        """Handle the final certificates of groups in which this node is or was a member (R26, R30).
 
-        Each is believed when it is for a set that this node prepared, or when the chain leads from it to the
-        anchor. True when something came of it.
+        A certificate is trusted if it is for a set that this node has prepared, or if its chain leads to the
+        trust anchor. Return whether anything changed.
         """
-        readable = read_certificates(offered)
+        certificates = read_certificates(offered)
         proofs: dict[str, Proofs] = {}
-        moved = False
-        for certificate in readable:
+        changed = False
+        for certificate in certificates:
             if certificate.hash() in self._examined:
                 continue
             try:
-                moved = self._examine(certificate, readable, proofs) or moved
+                changed = self._examine(certificate, certificates, proofs) or changed
                 self._examined.add(certificate.hash())
             except (MPCError, NodeError) as error:
                 if certificate.hash() not in self._unproved:
@@ -222,11 +235,16 @@ class Settlement:
                         "bad_certificate", f"a certificate that proves nothing was shown: {error}"
                     )
                 self._unproved.add(certificate.hash())
-        return moved
+        return changed
 
     def _examine(
         self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, Proofs]
     ) -> bool:
+        """Adopt a certificate, or detect from it that this node was restored from an old copy or was left
+        out.
+
+        Return whether anything changed.
+        """
         session_id = certificate.statement.context.session_id().hex()
         record = self._store.sessions.get(session_id)
         if record is not None and record.state in GOES_ON:
@@ -244,9 +262,9 @@ class Settlement:
     def _prove(
         self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, Proofs]
     ) -> str | None:
-        """The vault whose anchor the certificate leads to; it is trusted then.
+        """Verify a certificate back to the trust anchor with the same root keys, and return that vault's id.
 
-        proofs: by vault id, each made once for all that is offered.
+        Return None if no anchor has these keys. `proofs` caches one verifier for each vault id.
         """
         for known in self._store.anchors.all():
             record = self._store.anchors.get(known.anchor.vault_id, self._data_key)
@@ -260,16 +278,20 @@ class Settlement:
         return None
 
     def _holds(self, session_id: str) -> bool:
-        """Whether the set is, or was, here. One that this node abandoned it did not activate, as far as it
-        remembers."""
+        """Return whether this node has, or had, a share of the session's set.
+
+        An abandoned set does not count, because as far as the node remembers it never activated that set.
+        """
         held = self._store.shares.of_session(session_id)
         return held is not None and held.state != set_rules.ABANDONED
 
     def _left_out(self, vault_id: str, certificate: Certificate) -> bool:
-        """A later set was made without this node (N24); what its intent retires is erased here too."""
+        """Handle a later set that was created without this node (N24), and retire here what its intent
+        retires.
+        """
         context = certificate.statement.context
-        mine = [each for each in self._store.shares.active() if each.vault_id == vault_id]
-        older = [each for each in mine if each.role == context.role and each.epoch < context.epoch]
+        own_sets = [each for each in self._store.shares.active() if each.vault_id == vault_id]
+        older = [each for each in own_sets if each.role == context.role and each.epoch < context.epoch]
         intent = self._accepted_intent(certificate)
         with self._store.database.transaction():
             if intent is not None:
@@ -284,9 +306,9 @@ class Settlement:
         return bool(older) or intent is not None
 
     def _accepted_intent(self, certificate: Certificate) -> Intent | None:
-        """The intent of a set that was made without this node, if the node's own checks passed it.
+        """Return the intent of a set that was created without this node, if this node's own checks passed it.
 
-        What those refused erases nothing here: t holders of any group could have run it (R26).
+        A refused request erases nothing here, because t holders of any group could have run it (R26).
         """
         context = certificate.statement.context
         request = self._store.requests.get(context.digest.hex())
@@ -294,15 +316,17 @@ class Settlement:
             return None
         intent = Intent.parse(request.intent.encode())
         target = intent.target
-        made = (context.role, context.epoch, context.threshold, context.receivers, context.manifest_hash)
+        certified = (context.role, context.epoch, context.threshold, context.receivers, context.manifest_hash)
         named = (target.role, target.epoch, target.threshold, target.participants, target.manifest_hash)
         source = intent.source.certificate_hash if intent.source else b""
-        return intent if (made, context.previous_certificate_hash) == (named, source) else None
+        return intent if (certified, context.previous_certificate_hash) == (named, source) else None
 
-    # rollback
+    # Rollback detection
 
     def _quarantine_restored(self, vault_id: str, certificate: Certificate) -> bool:
-        """This node signed for a set of which it has no share: its store went back (N07, N08)."""
+        """Quarantine this node, which signed for a set but lacks its share: its store was rolled back (N07,
+        N08).
+        """
         context = certificate.statement.context
         return self._quarantine(
             vault_id,
@@ -314,7 +338,9 @@ class Settlement:
         )
 
     def behind_peer(self, intent: Intent, note: SetNote, index: int) -> None:
-        """A peer signed that it holds a later set of a group than this node, which holds one too (R30)."""
+        """Quarantine this node if a peer has signed that it holds a later set of a group than this node does
+        (R30).
+        """
         newest = set_rules.newest(self._store.shares.of_group(note.group_id), note.group_id)
         source = intent.source
         role = source.role if source and source.group_id == note.group_id else intent.target.role
@@ -322,8 +348,8 @@ class Settlement:
             self._quarantine(
                 intent.vault_id,
                 role,
-                # The word of one peer, which may lie: any newer set that comes here ends it. If the peer is
-                # right, none can come before the one that is missing.
+                # This rests on the claim of one peer, which may lie, so any newer set that this node receives
+                # ends the quarantine. If the peer is right, no such set can be older than the missing one.
                 newest.epoch,
                 "behind_peers",
                 f"participant {index} of request {intent.request_id} holds epoch {note.epoch} of group"
@@ -331,16 +357,19 @@ class Settlement:
             )
 
     def _quarantine(self, vault_id: str, role: str, epoch: int, code: str, reason: str) -> bool:
+        """Store and log a quarantine, and return whether it is new."""
         message = f"{reason}. {_INSTRUCTION} {vault_id}"
         record = Quarantine(vault_id, role, epoch, code, message, self._store.now())
-        news = self._store.shares.set_quarantine(record)
-        if news:
+        is_new = self._store.shares.set_quarantine(record)
+        if is_new:
             self._store.log(code, f"vault {vault_id}: {message}")
-        return news
+        return is_new
 
 
 def usable_share(store: Store, group_id: str, certificate_hash: bytes) -> ShareRecord | None:
-    """This node's share of a certified set."""
+    """Return this node's share of the set with this certificate hash, or None if it has none or has erased
+    it.
+    """
     for record in store.shares.final_of(group_id):
         if Certificate.parse(record.certificate).hash() == certificate_hash:
             return record

@@ -1,4 +1,4 @@
-"""How a request stands on this node, in words for its operator: command line and page show the same."""
+"""The status and description of a stored request, which the command line and the node's page both show."""
 
 from dataclasses import replace
 
@@ -19,20 +19,25 @@ _UNREADABLE = "This request cannot be read"
 
 
 def in_words(store: Store, record: RequestRecord) -> str:
-    """What the request would do, recomputed from its own text, and what a passkey of this holder said."""
+    """Return the full description of a request, computed from its text, with the holder's passkey vote."""
     try:
         with contained():
             requester = str(requester_of(store, record.digest))
-            words = describe(shown(store, record), _replaced(store, record), requester)
+            description = describe(shown(store, record), _replaced(store, record), requester)
     except Refusal as error:
         reason = f"{record.code}: {record.message}" if record.code else error.message
         return plain(f"{_UNREADABLE}: {reason}")
     change = governance.of_request(store, record)
-    return "\n".join([words, *_passkey(store, record), *([f"{'change':<13}{change}"] if change else [])])
+    return "\n".join(
+        [description, *_passkey(store, record), *([f"{'change':<13}{change}"] if change else [])]
+    )
 
 
 def shown(store: Store, record: RequestRecord) -> ShownRequest:
-    """With what the operator and others have said of its holders. Raises CanonicalError, WireError."""
+    """Parse a stored request, and add this node's pins, introductions and warnings for its description.
+
+    Raises CanonicalError or WireError.
+    """
     pins = {each.node_id: each for each in store.pins.all()}
     introduced = store.introductions.of(record.digest)
     context = context_of(store, Intent.parse(record.intent.encode()))
@@ -41,7 +46,7 @@ def shown(store: Store, record: RequestRecord) -> ShownRequest:
 
 
 def in_short(store: Store, record: RequestRecord) -> str:
-    """What the node would write to its holder."""
+    """Return the short description of a request that the node uses in notifications."""
     try:
         with contained():
             return letter(shown(store, record)).text
@@ -50,8 +55,8 @@ def in_short(store: Store, record: RequestRecord) -> str:
 
 
 def waits(store: Store, record: RequestRecord) -> bool:
-    """Whether the operator is to decide."""
-    # What a rule approved comes back where that rule does not fit any more (R35).
+    """Return whether the request waits for the decision of this node's holder."""
+    # A request that a rule approved returns to the holder if that rule no longer matches (R35).
     return record.verdict == ASK and store.requests.decided_by(record.digest, store.card().node_id) in (
         "",
         RULE,
@@ -59,6 +64,7 @@ def waits(store: Store, record: RequestRecord) -> bool:
 
 
 def status(store: Store, record: RequestRecord) -> str:
+    """Return a short text for the request's status on this node, such as "waits for you"."""
     if record.result:
         return record.result
     own = store.requests.own_decision(record.digest, store.card().node_id)
@@ -72,39 +78,42 @@ def status(store: Store, record: RequestRecord) -> str:
 
 
 def in_a_line(store: Store, record: RequestRecord) -> str:
-    """The status; of messages to be signed also what they do, so that the operator can tell them apart."""
-    said = status(store, record)
+    """Return the request's status for a list. A waiting Sign also shows what it does."""
+    text = status(store, record)
     try:
         with contained():
             if not waits(store, record):
                 change = governance.of_request(store, record)
-                return f"{said}; the change is {change}" if change else said
+                return f"{text}; the change is {change}" if change else text
             intent = Intent.parse(record.intent.encode())
             if intent.sign is None:
-                return f"{said}: {intent.type}"
+                return f"{text}: {intent.type}"
             book = VaultPolicy.parse(record.policy.encode()).book
-            return f"{said}: {summary((each.effects for each in intent.readings), book)}"
+            return f"{text}: {summary((each.effects for each in intent.readings), book)}"
     except Refusal:
-        return f"{said}: {_UNREADABLE}."
+        return f"{text}: {_UNREADABLE}."
 
 
 def _replaced(store: Store, record: RequestRecord) -> list[Intent]:
-    """What this node signed before for the same nonces or coins."""
+    """Return the earlier requests that this node has signed for the same nonces or coins."""
     intent = Intent.parse(record.intent.encode())
-    found = store.slots.taken(slots(intent), record.digest)
-    signed = [Intent.parse(each.intent.encode()) for each in found if each.received_at < record.received_at]
+    conflicting = store.slots.taken(slots(intent), record.digest)
+    signed = [
+        Intent.parse(each.intent.encode()) for each in conflicting if each.received_at < record.received_at
+    ]
     return [each for each in signed if is_replaced(each, intent)]
 
 
 def _passkey(store: Store, record: RequestRecord) -> list[str]:
+    """Return a line about the holder's passkey vote, or no line if there is no vote and none is needed."""
     card = store.card()
-    kept = store.passkeys.of(record.digest, card.node_id)
-    if kept is not None and kept.code:
-        said = f"a vote that does not count: {kept.code}"
-    elif kept is not None:
-        said = f"said {kept.vote.decision} at {utc(kept.vote.time)}"
+    stored = store.passkeys.of(record.digest, card.node_id)
+    if stored is not None and stored.code:
+        text = f"a vote that does not count: {stored.code}"
+    elif stored is not None:
+        text = f"said {stored.vote.decision} at {utc(stored.vote.time)}"
     elif card.needs_passkey:
-        said = "has not voted yet, and this holder's vote needs it"
+        text = "has not voted yet, and this holder's vote needs it"
     else:
         return []
-    return [plain(f"{'passkey':<13}{said}")]
+    return [plain(f"{'passkey':<13}{text}")]

@@ -1,8 +1,8 @@
-"""Orders to start: which a node follows, which it refuses, and which it leaves to its next `sync`.
+"""Admission control for start orders: which ones the node follows, refuses, or leaves to its next sync.
 
-A refusal names the request, so it ends whatever attempt is open when it arrives. An answer to `sync` has the
-open ones alone, in one order for all nodes and no more than there is room for; a line of the stream may be
-late, and knows nothing of room.
+A refusal names the request, so it ends whichever attempt is open when it arrives. A sync response has only
+the open start orders, in the same order for all nodes, and no more than the node has capacity for. A pushed
+event may be late, and takes no account of capacity.
 """
 
 import logging
@@ -23,15 +23,15 @@ from wire.limits import MAX_CEREMONIES
 
 log = logging.getLogger("quorate.node")
 
-# Lines fill half of the room. The rest is for the oldest ceremonies, which so find all of their participants:
-# else each node could be full of those that another has passed over.
+# Pushed events may fill only half of the capacity. The rest is for the oldest ceremonies, so that these find
+# all their participants. Otherwise each node could be full of ceremonies that another node has skipped.
 _BY_LINES = MAX_CEREMONIES // 2
-# What a line may be refused for only because `sync` was quicker.
+# A pushed start order can get these refusals merely because a sync response was faster.
 _OVERTAKEN = ("stale_attempt", "already_succeeded", ENDED)
 
 
 class Starting:
-    """The orders to start of one unlocked node."""
+    """The handler of the start orders that one unlocked node receives."""
 
     def __init__(
         self, store: Store, checks: Checks, decisions: Decisions, runner: Runner, signing: Signing
@@ -41,22 +41,28 @@ class Starting:
         self._decisions = decisions
         self._runner = runner
         self._signing = signing
-        # Whether orders may wait for it at the site; whether they did when it last called `sync`; and whether
-        # one that it got there lacks its first round.
+        # The three flags say whether skipped start orders may be waiting at the coordinator, whether that was
+        # so at the last sync, and whether a session that this sync started still lacks its first round.
         self._left_out = self._catches_up = self._lacks_round = False
 
     @property
     def has_to_ask(self) -> bool:
-        """Whether `sync` would bring what lines have brought in vain."""
+        """Return whether a sync is needed to fetch a start order or first round that was missed on the
+        stream.
+        """
         return self._lacks_round or (self._left_out and self._signing.running < _BY_LINES)
 
     def asking(self) -> None:
-        """The node calls `sync` now."""
+        """Update the flags. Call this just before the node sends a sync request."""
         self._catches_up, self._lacks_round = self._left_out, False
         self._left_out = self._signing.running >= _BY_LINES
 
     def follow(self, start: Start, policy: Policy, *, asked: bool) -> bool:
-        """Whether it has begun. asked: the order is in an answer to `sync`."""
+        """Check a start order and start its session, or refuse or skip it. Return whether the session
+        started.
+
+        `from_sync` is true if the order came in a sync response and not as a pushed event.
+        """
         digest = start.documents.digest
         if self._store.sessions.get(start.session_id) is not None or self._signing.knows(start.session_id):
             self._store.sessions.ask_again(start.session_id)
@@ -79,10 +85,11 @@ class Starting:
                 self._left_out = True
             return False
         except MPCError as error:
-            # A request that no protocol can run is refused like any other; it must not end the node.
+            # A request that no protocol can run is refused like any other. It must not crash the node.
             self._decisions.refuse(digest, Refusal("bad_session", str(error)))
             return False
-        # Its first round is complete already, and the line with that has gone by.
+        # An early session's first round is already complete, and the node has missed the event that carried
+        # it.
         self._lacks_round |= asked and self._catches_up and start.attempt == EARLY
         log.info("event=session_started session=%s attempt=%d", start.session_id[:16], start.attempt)
         return True

@@ -1,8 +1,8 @@
-"""The node writes to its holder what waits, and takes the codes that come back (R33).
+"""Notifications to the holder about waiting requests, and verification of their confirmation codes (R33).
 
-A code is made for one digest, of a secret of this node's. Together with a good vote of the holder's passkey
-on the same digest it counts as the holder's word on the node: a coordinator that shows A and asks for B gets
-a code only from somebody to whom this node has said B.
+A code is derived from one digest and a secret of this node. Together with a valid passkey vote on the same
+digest, it counts as the holder's approval on the node. A coordinator that shows request A but asks for
+request B can get the code for B only from a holder to whom this node has described B.
 """
 
 import hmac
@@ -33,13 +33,13 @@ log = logging.getLogger("quorate.node")
 _CODE_TAG = "quorate/holder-code/v1"
 _DIGITS = 6
 _HOUR_MS = 3600 * 1000
-# A hostile coordinator can make requests, but not ring all night.
+# A hostile coordinator can create requests, but it must not be able to notify the holder all night.
 _MAX_PER_HOUR = 20
 _FIRST_PAUSE_MS, _LONGEST_PAUSE_MS = 30 * 1000, _HOUR_MS
 
 
 class Telling:
-    """Between one unlocked node and its holder."""
+    """The sender of one unlocked node's notifications, and the verifier of the codes that come back."""
 
     def __init__(self, store: Store, identity: Identity, data_key: DataKey, decisions: Decisions) -> None:
         self._store = store
@@ -48,11 +48,11 @@ class Telling:
         self._decisions = decisions
         self._sending: tuple[str, Future[None]] | None = None
 
-    # where
+    # The channel
 
     @property
     def address(self) -> str:
-        """Where the holder is written to, "" for nowhere. Raises NodeError as DataKey.open."""
+        """Return the decrypted address of the holder's channel, or "" if none is set. Raises NodeError."""
         sealed = self._store.setting(CHANNEL)
         return self._data_key.open(self._place, bytes.fromhex(sealed)).decode() if sealed else ""
 
@@ -65,17 +65,17 @@ class Telling:
     def _place(self) -> Place:
         return Place("channel", self._identity.node_id)
 
-    # what waits
+    # Sending
 
     @property
     def goes_on(self) -> bool:
-        """Whether a letter is on its way."""
+        """Return whether a notification is being sent."""
         return self._sending is not None
 
     def tell(self, policy: Policy) -> bool:
-        """Write about the next request that waits, if there is one: in a thread, for mail takes its time.
+        """Start sending the next due notification, and return whether one is being sent.
 
-        True while that goes on.
+        It is sent in a background thread, because e-mail can be slow.
         """
         self._look_after()
         if self._sending is None:
@@ -83,6 +83,7 @@ class Telling:
         return self.goes_on
 
     def _begin(self, policy: Policy) -> None:
+        """Pick the next due notice or waiting request, and start the thread that sends its text."""
         if not (address := self.address):
             return
         now = self._store.now()
@@ -106,7 +107,7 @@ class Telling:
         self._sending = key, threads.start(lambda: send(text))
 
     def _look_after(self) -> None:
-        """Note what became of the last letter."""
+        """Record the success or failure of the last notification, if its thread has finished."""
         if self._sending is None or not self._sending[1].done():
             return
         digest, sending = self._sending
@@ -116,11 +117,14 @@ class Telling:
             self._store.letters.sent(digest, self._store.now())
             log.info("event=holder_told digest=%s", digest[:16])
         else:
-            # Whatever the channel's library raises may have its address in it.
-            known = error if isinstance(error, NodeError) else NodeError("not_sent", type(error).__name__)
-            self._failed(digest, known)
+            # Only the type of another exception is logged, because its message may contain the address.
+            safe_error = (
+                error if isinstance(error, NodeError) else NodeError("not_sent", type(error).__name__)
+            )
+            self._failed(digest, safe_error)
 
     def _failed(self, digest: str, error: NodeError) -> None:
+        """Log a failed notification, and schedule its retry with exponential backoff."""
         failures = self._store.letters.get(digest).failures
         pause = min(_FIRST_PAUSE_MS * 2 ** min(failures, 10), _LONGEST_PAUSE_MS)
         self._store.letters.failed(digest, self._store.now() + pause)
@@ -129,77 +133,83 @@ class Telling:
         )
 
     def _text(self, record: RequestRecord, checked: CheckedRequest) -> str:
-        said = self._letter(record)
-        site, request_id = self._store.setting("coordinator"), checked.intent.request_id
-        if doubt := self._doubt(checked, said):
-            last = f"Decide on your node, for {doubt}: approve {request_id}, or reject it there."
+        """Return the notification for a waiting request: its description, the code or other advice, and a
+        link.
+        """
+        description = self._letter(record)
+        coordinator_url, request_id = self._store.setting("coordinator"), checked.intent.request_id
+        if node_only_reason := self._doubt(checked, description):
+            advice = f"Decide on your node, for {node_only_reason}: approve {request_id}, or reject it there."
         else:
             code = self.code(checked.digest)
-            last = (
+            advice = (
                 f"Code {code[:3]} {code[3:]}: with your passkey, on the request's page, it approves this."
                 f" If you did not expect this, run `reject {request_id}` on your node, or reject it on your"
                 " node's own page: the coordinator could withhold a rejection."
             )
-        link = f"{site}/admin/request/{quote(request_id, safe='')}/"
+        link = f"{coordinator_url}/admin/request/{quote(request_id, safe='')}/"
         # Only an unusually long coordinator address can be cut here.
-        return shortened("\n\n".join((said.text, last, link)), MAX_NOTIFICATION_BYTES)
+        return shortened("\n\n".join((description.text, advice, link)), MAX_NOTIFICATION_BYTES)
 
     def _letter(self, record: RequestRecord) -> Letter:
         return letter(standing.shown(self._store, record))
 
-    def _doubt(self, checked: CheckedRequest, said: Letter) -> str:
-        """Why the holder's word has to be given on the node itself; "" if a code will do."""
-        if said.doubt:
-            return said.doubt
+    def _doubt(self, checked: CheckedRequest, description: Letter) -> str:
+        """Return why the request must be approved on the node, or "" if a confirmation code is enough."""
+        if description.doubt:
+            return description.doubt
         if not checked.by_code:
             return "your rules or your card ask for that"
         return "" if self._store.card().credentials else "your card has no passkey"
 
-    # what comes back
+    # Confirmation codes
 
     def code(self, digest: bytes) -> str:
-        """Six digits, the same each time."""
+        """Return the six-digit confirmation code for a digest. It is the same on every call."""
         secret = int.from_bytes(self._data_key.mac(_CODE_TAG, digest))
         return f"{secret % 10**_DIGITS:0{_DIGITS}}"
 
     def take(self, codes: Iterable[GivenCode], policy: Policy) -> bool:
-        """What the holder typed; True when it decided something."""
+        """Verify the codes that the holder typed, and approve their requests. Return whether any was
+        approved.
+        """
         self._look_after()
-        # Each of them, not only up to the first.
+        # Unlike `any`, `sum` processes every code.
         return sum(self._take(each, policy) for each in codes) > 0
 
-    def _take(self, given: GivenCode, policy: Policy) -> bool:
-        record = self._store.requests.get(given.digest)
+    def _take(self, typed: GivenCode, policy: Policy) -> bool:
+        """Verify one typed code, and approve its request if the passkey vote and the rules allow that too."""
+        record = self._store.requests.get(typed.digest)
         if record is None or not standing.waits(self._store, record) or not self._has_passkey_vote(record):
             return False
-        letters = self._store.letters
-        if not letters.use_try(record.digest):
-            letters.answer(record.digest, "no code counts here any more: decide on the node")
+        notifications = self._store.letters
+        if not notifications.use_try(record.digest):
+            notifications.answer(record.digest, "no code counts here any more: decide on the node")
             return False
-        if not hmac.compare_digest(given.code.encode(), self.code(bytes.fromhex(record.digest)).encode()):
-            left = MAX_TRIES - letters.get(record.digest).tries
+        if not hmac.compare_digest(typed.code.encode(), self.code(bytes.fromhex(record.digest)).encode()):
+            left = MAX_TRIES - notifications.get(record.digest).tries
             self._store.log("wrong_code", f"request {record.digest}: a wrong code, {left} tries left")
-            letters.answer(record.digest, f"that was not the code of this request; tries left: {left}")
+            notifications.answer(record.digest, f"that was not the code of this request; tries left: {left}")
             return False
         try:
             with contained():
                 checked = self._decisions.check(record, policy)
-                doubt = self._doubt(checked, self._letter(record))
+                node_only_reason = self._doubt(checked, self._letter(record))
         except Refusal as refusal:
             self._decisions.refuse(record.digest, refusal)
             return False
-        if doubt:
-            letters.answer(record.digest, f"decide on the node, for {doubt}")
+        if node_only_reason:
+            notifications.answer(record.digest, f"decide on the node, for {node_only_reason}")
             return False
         self._decisions.approve_by_code(checked)
         return True
 
     def _has_passkey_vote(self, record: RequestRecord) -> bool:
-        """A good approval by a passkey that is on the card still."""
-        kept = self._store.passkeys.of(record.digest, self._identity.node_id)
+        """Return whether the holder has validly approved with a passkey that is still on the card."""
+        stored = self._store.passkeys.of(record.digest, self._identity.node_id)
         return (
-            kept is not None
-            and not kept.code
-            and kept.vote.decision == APPROVE
-            and self._store.card().credential(kept.vote.credential_id) is not None
+            stored is not None
+            and not stored.code
+            and stored.vote.decision == APPROVE
+            and self._store.card().credential(stored.vote.credential_id) is not None
         )

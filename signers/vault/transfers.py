@@ -1,4 +1,4 @@
-"""What an operator does with whole private keys: bring one for an Import, be the recipient of an Export."""
+"""The operator's steps for key import and export: loading private keys, and receiving exported ones."""
 
 from base64 import b64decode
 from binascii import Error as Base64Error
@@ -29,47 +29,53 @@ from wire.wallet_order import DOMAIN as WALLET
 MAX_PACKAGE_BYTES = 4 << 20
 
 
-def bring(node: Node, vault_id: str, brought: Sequence[PrivateKey]) -> tuple[ExpectedKey, ...]:
-    """Keep private keys, one a curve, for an Import into a vault; what the request must announce.
+def bring(node: Node, vault_id: str, private_keys: Sequence[PrivateKey]) -> tuple[ExpectedKey, ...]:
+    """Store private keys, one for each curve, for an Import into a vault. Return the public keys that the
+    request must name.
 
-    The same keys again change nothing, and announce the same.
+    Loading the same keys again changes nothing and returns the same result.
     """
-    brought = sorted(brought, key=lambda key: CURVES.index(key.curve))
+    private_keys = sorted(private_keys, key=lambda key: CURVES.index(key.curve))
     keys = tuple(
         ExpectedKey(key.curve, key.public_key, key.chain_code or _chain_code(node, vault_id, key))
-        for key in brought
+        for key in private_keys
     )
-    _keep(node, import_name(vault_id, keys), IMPORT, vault_id, b"".join(key.secret for key in brought))
+    _keep(node, import_name(vault_id, keys), IMPORT, vault_id, b"".join(key.secret for key in private_keys))
     return keys
 
 
 def _chain_code(node: Node, vault_id: str, key: PrivateKey) -> bytes:
-    # A key without one has had no children: any will do, as long as all holders have the same.
+    # A key without a chain code has had no child keys, so any chain code will do if all holders use the same
+    # one.
     return node.data_key.mac("quorate/imported-chain-code/v1", vault_id.encode(), key.secret)
 
 
 def places_of(node: Node, key: PrivateKey) -> list[str]:
-    """Where this node has the key already, in words."""
+    """Return a description of each vault, pending Import, API key or wallet on this node that already has
+    this key.
+    """
     store, public = node.store, key.public_key
     vaults = (each.anchor for each in store.anchors.all())
-    found = [
+    uses = [
         f"vault {each.vault_id} has it"
         for each in vaults
         if public in (root.root_key for root in each.root_keys)
     ]
-    found += [
+    uses += [
         f"it waits for an Import into vault {each.vault_id}"
         for each in store.private_keys.all()
         if each.purpose == IMPORT and key.secret in each.open(node.identity.node_id, node.data_key)
     ]
     for domain, kind in (("local", "key {0.key_id} of this node's API"), (WALLET, "wallet {0.owner}")):
         keys = Keys(store.database, node.data_key, domain=domain, holder=node.identity.node_id)
-        found += [f"{kind.format(each)} has it" for each in keys.with_root_key(public)]
-    return list(dict.fromkeys(found))
+        uses += [f"{kind.format(each)} has it" for each in keys.with_root_key(public)]
+    return list(dict.fromkeys(uses))
 
 
 def offer(node: Node, vault_id: str) -> Recipient:
-    """A new key that opens one Export of a vault, and nothing else; the request names it."""
+    """Generate and store a key that decrypts one Export of a vault. Return the signed recipient for the
+    request.
+    """
     private_key = random(KEY_SIZE)
     key = public_key(private_key)
     _keep(node, key.hex(), EXPORT, vault_id, private_key)
@@ -89,20 +95,21 @@ def _keep(node: Node, name: str, purpose: str, vault_id: str, secret: bytes) -> 
 
 
 def forget(node: Node, name: str) -> None:
-    """Erase a waiting key; name: its beginning is enough. Raises NodeError unknown_key."""
-    found = [each for each in node.store.private_keys.all() if each.name.startswith(name)]
-    if len(found) != 1:
-        raise NodeError("unknown_key", f"{len(found)} waiting keys begin with {name}")
+    """Erase the waiting key whose name begins with `name`. Raises NodeError unknown_key."""
+    matching = [each for each in node.store.private_keys.all() if each.name.startswith(name)]
+    if len(matching) != 1:
+        raise NodeError("unknown_key", f"{len(matching)} waiting keys begin with {name}")
     with node.store.database.transaction():
-        node.store.private_keys.erase(found[0].name)
+        node.store.private_keys.erase(matching[0].name)
         node.store.scrub_later()
 
 
 def open_package(node: Node, package: bytes) -> tuple[ExtendedPrivateKey, ...]:
-    """The root private keys in an Export's package, which the site gives to anybody who may see the request.
+    """Decrypt the root private keys in an Export's package.
 
-    Nothing is returned unless they are those of the intent, and of the vault's anchor where this node knows
-    it. Raises NodeError: bad_package, other_recipient, key_mismatch, bad_share.
+    The coordinator gives the package to anybody who may see the request. The keys are returned only if they
+    match the intent, and the vault's trust anchor if this node knows it. Raises NodeError: bad_package,
+    other_recipient, key_mismatch, bad_share.
     """
     intent, certificate, envelopes = _read(package)
     recipient, source = intent.export, intent.source
@@ -129,7 +136,9 @@ def open_package(node: Node, package: bytes) -> tuple[ExtendedPrivateKey, ...]:
 
 
 def _is_holders(envelope: Envelope, certificate: Certificate) -> bool:
-    """Whether a holder of the set has signed it, so that a bad share can be held against nobody else."""
+    """Return whether a holder of the set signed the envelope, so that a bad share is blamed on the right
+    holder.
+    """
     context = certificate.statement.context
     return (
         envelope.protocol == SESSION
