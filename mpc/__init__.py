@@ -1,6 +1,8 @@
-"""Quorate's multi-party protocols: pure, sans-I/O, no clock, no threads.
+"""Quorate's multi-party computation (MPC) protocols, as pure state machines without I/O, clock or threads.
 
-Imports only the standard library, coincurve (libsecp256k1) and PyNaCl (libsodium). Secret scalars are 32
-bytes that these two libraries compute on; they never become Python integers. Python cannot wipe them from
-memory: a limit, not an oversight.
+The package imports nothing else from the project. Curve arithmetic comes from coincurve (libsecp256k1) and
+PyNaCl (libsodium). Secret scalars are 32-byte strings on which these two libraries compute; they become
+Python integers only in `mpc.vole`. It is a known limit that Python cannot wipe secrets from memory.
+
+A reference such as "test 13" names the attack tests `test_13_*` in tests/mpc.
 """

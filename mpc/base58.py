@@ -1,4 +1,4 @@
-"""Base58 and Base58Check as BIP 32 uses them (the alphabet without 0, O, I and l)."""
+"""Base58 and Base58Check encoding as BIP 32 uses them (the alphabet has no 0, O, I or l)."""
 
 import hashlib
 
@@ -10,7 +10,7 @@ MAX_TEXT = 512
 
 
 def b58encode(data: bytes) -> str:
-    """Base58 text; each leading zero byte becomes a leading "1"."""
+    """Encode `data` in Base58. Each leading zero byte becomes a leading "1"."""
     number = int.from_bytes(data, "big")
     text = ""
     while number:
@@ -20,8 +20,8 @@ def b58encode(data: bytes) -> str:
 
 
 def b58decode(text: str) -> bytes:
-    """The bytes behind Base58 text of at most MAX_TEXT characters. Raises EncodingError."""
-    # Decoding is quadratic, so the length is bounded first.
+    """Decode Base58 text of at most `MAX_TEXT` characters. Raises `EncodingError`."""
+    # Decoding takes quadratic time, so the length is checked first.
     if len(text) > MAX_TEXT:
         raise EncodingError("base58", f"longer than {MAX_TEXT} characters")
     number = 0
@@ -34,12 +34,12 @@ def b58decode(text: str) -> bytes:
 
 
 def b58encode_check(data: bytes) -> str:
-    """Base58 of `data` and its 4-byte checksum."""
+    """Encode `data` and its 4-byte checksum in Base58."""
     return b58encode(data + _checksum(data))
 
 
 def b58decode_check(text: str) -> bytes:
-    """The payload of Base58Check text. Raises EncodingError."""
+    """Decode Base58Check text, verify its checksum and return the payload. Raises `EncodingError`."""
     data = b58decode(text)
     if len(data) < 4 or _checksum(data[:-4]) != data[-4:]:
         raise EncodingError("base58", "checksum does not match")

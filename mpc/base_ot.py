@@ -1,14 +1,14 @@
-"""128 endemic oblivious transfers of random seeds (Masny and Rindal, ePrint 2019/706).
+"""Base oblivious transfer (OT): 128 endemic OTs of random seeds (Masny and Rindal, ePrint 2019/706).
 
-The sender publishes B = b*G. For each transfer the receiver sends two points: one is uniform, and the one of
-its choice c is a*G - H_c(the other). The seeds are hashes of b*(r_k + H_k(r_(1-k))) for k = 0, 1; the
-receiver knows only that of c, which is a*B. H fixes one of the two sums after both points are fixed, so
-nobody can know the discrete logarithms of both.
+The sender publishes B = b*G. For each transfer, the receiver with choice bit c sends two points: r_(1-c) is
+uniform, and r_c = a*G - H_c(r_(1-c)). The sender's seeds are hashes of b*(r_k + H_k(r_(1-k))) for k = 0, 1.
+The receiver knows only seed c, which is the hash of a*B. H determines one of the two sums only after both
+points are fixed, so nobody can know the discrete logarithms of both sums.
 
-One B serves all transfers of a sender. Batches of this kind have been broken where the hashes did not tell
-transfers apart (McQuoid, Rosulek and Roy, ePrint 2021/682): here H and the seeds are bound to session, roles
-and number of the transfer, the seeds to both points as well. The choice bits come from a CSPRNG, and both
-points are uniform whatever they are.
+A sender uses one B for all of its transfers. Such batches have been broken when the hashes did not separate
+the transfers (McQuoid, Rosulek and Roy, ePrint 2021/682). Here H and the seeds are bound to the session, the
+roles and the number of the transfer, and the seeds are also bound to both points. The choice bits come from a
+CSPRNG, and both points are uniform for either choice.
 """
 
 import hashlib
@@ -20,7 +20,7 @@ from mpc.errors import PointAtInfinity
 from mpc.secp256k1 import UNIFORM_SIZE, diffie_hellman, point_from_uniform
 from mpc.transfer import Transfer
 
-# One column of the extension for each bit of computational security (ePrint 2015/546).
+# The OT extension needs one column for each bit of computational security (ePrint 2015/546).
 TRANSFERS = 128
 SEED_SIZE = 32
 CHOICES_SIZE = TRANSFERS // 8
@@ -30,7 +30,11 @@ OFFER_SIZE = TRANSFERS * 2 * POINT_SIZE
 
 @dataclass(frozen=True, repr=False)
 class Chosen:
-    """The receiver's result. choices: 16 bytes, first transfer in the highest bit; seeds: one a transfer."""
+    """The receiver's output of a batch of base OTs.
+
+    `choices` holds the choice bits in 16 bytes, with the first transfer in the highest bit. `seeds` holds the
+    chosen seed of each transfer.
+    """
 
     choices: bytes
     seeds: tuple[bytes, ...]
@@ -38,7 +42,7 @@ class Chosen:
 
 @dataclass(frozen=True, repr=False)
 class Offered:
-    """The sender's result: both seeds of each transfer."""
+    """The sender's output of a batch of base OTs: each transfer's seeds for choice 0 and for choice 1."""
 
     zeros: tuple[bytes, ...]
     ones: tuple[bytes, ...]
@@ -46,43 +50,49 @@ class Offered:
 
 @dataclass(frozen=True, repr=False)
 class _Secrets:
+    """The receiver's choice bits and, for each transfer, the scalar a and the bytes behind r_(1-c)."""
+
     choices: bytes
     scalars: tuple[bytes, ...]
     others: tuple[bytes, ...]
 
 
 class _Hashes:
-    """The hashes of one batch; what all of its transfers have in common is encoded once."""
+    """The hash functions of one batch. The prefix that all of its transfers share is encoded only once."""
 
     def __init__(self, transfer: Transfer) -> None:
         self._point = transfer.first("quorate/base-ot-point/v1", 2)
         self._seed = transfer.first("quorate/base-ot-seed/v1", 3)
 
     def point(self, number: int, choice: int, other: bytes) -> Point:
-        """H_choice of the other point of this transfer."""
+        """Return H_choice(`other`), where `other` is the other point of transfer `number`."""
         fields = encode_field(bytes([number, choice])) + encode_field(other)
         return point_from_uniform(hashlib.sha512(self._point + fields).digest())
 
     def seed(self, number: int, choice: int, pair: bytes, secret: bytes) -> bytes:
+        """Return the seed of transfer `number` for `choice`, from both points and the shared `secret`."""
         fields = encode_field(bytes([number, choice])) + encode_field(pair) + encode_field(secret)
         return hashlib.sha256(self._seed + fields).digest()
 
 
 def choose(transfer: Transfer, seed: bytes) -> bytes:
-    """The receiver's message: two points for each transfer; all of it follows from the secret `seed`."""
+    """Return the receiver's message, two points for each transfer, derived from the secret `seed`."""
     secrets, hashes = _draw(transfer, seed), _Hashes(transfer)
     points = []
     for number, (scalar, uniform) in enumerate(zip(secrets.scalars, secrets.others, strict=True)):
         choice = _bit(secrets.choices, number)
         other = point_from_uniform(uniform)
         hashed = hashes.point(number, choice, other.encoded)
-        own = SECP256K1.subtract(SECP256K1.base_multiply(scalar), hashed)
-        points += [other.encoded, own.encoded] if choice else [own.encoded, other.encoded]
+        chosen = SECP256K1.subtract(SECP256K1.base_multiply(scalar), hashed)
+        points += [other.encoded, chosen.encoded] if choice else [chosen.encoded, other.encoded]
     return b"".join(points)
 
 
 def receive(transfer: Transfer, seed: bytes, offer: bytes, sender: Point) -> Chosen:
-    """The seeds of the receiver's choices; offer: what `choose` gave; sender: the sender's B."""
+    """Compute the seeds that the receiver chose.
+
+    `offer` is the message that `choose` returned for the same `seed`, and `sender` is the sender's point B.
+    """
     secrets, hashes = _draw(transfer, seed), _Hashes(transfer)
     seeds = tuple(
         hashes.seed(
@@ -94,9 +104,10 @@ def receive(transfer: Transfer, seed: bytes, offer: bytes, sender: Point) -> Cho
 
 
 def send(transfer: Transfer, secret: bytes, offer: bytes) -> Offered:
-    """Both seeds of each transfer; secret: the scalar b; offer: the receiver's message, OFFER_SIZE bytes.
+    """Compute the sender's two seeds for each transfer.
 
-    Raises InvalidPoint.
+    `secret` is the scalar b, and `offer` is the receiver's message of `OFFER_SIZE` bytes. Raises
+    `InvalidPoint`.
     """
     hashes = _Hashes(transfer)
     zeros: list[bytes] = []
@@ -110,17 +121,18 @@ def send(transfer: Transfer, secret: bytes, offer: bytes) -> Offered:
             try:
                 exchanged = diffie_hellman(secret, SECP256K1.add(point, hashed))
             except PointAtInfinity:
-                # A receiver that gives its own seed away; the other one stays out of its reach.
+                # Such a receiver only makes its own seed public. It still cannot compute the other seed.
                 exchanged = bytes(HASH_SIZE)
             seeds.append(hashes.seed(number, choice, pair, exchanged))
     return Offered(tuple(zeros), tuple(ones))
 
 
 def _draw(transfer: Transfer, seed: bytes) -> _Secrets:
+    """Expand the secret `seed` into the receiver's secrets for one batch."""
     fields = encode_fields("quorate/base-ot-secrets/v1", seed, transfer.hash("quorate/base-ot/v1"))
     stream = hashlib.shake_256(fields).digest(CHOICES_SIZE + 2 * TRANSFERS * UNIFORM_SIZE)
     drawn = [stream[at : at + UNIFORM_SIZE] for at in range(CHOICES_SIZE, len(stream), UNIFORM_SIZE)]
-    scalars = tuple(SECP256K1.scalar_from_uniform(each) for each in drawn[:TRANSFERS])
+    scalars = tuple(SECP256K1.scalar_from_uniform(uniform) for uniform in drawn[:TRANSFERS])
     return _Secrets(stream[:CHOICES_SIZE], scalars, tuple(drawn[TRANSFERS:]))
 
 

@@ -1,4 +1,4 @@
-"""Bech32, and addresses of segregated witness outputs in it (BIP 173, BIP 350)."""
+"""Bech32 encoding and segregated witness (SegWit) addresses (BIP 173, BIP 350)."""
 
 from collections.abc import Iterable
 
@@ -8,13 +8,13 @@ _BECH32, _BECH32M = 1, 0x2BC830A3
 
 
 def segwit_address(prefix: str, version: int, program: bytes) -> str:
-    """The address of a witness program; prefix: "bc", or "tb" on test networks."""
-    # BIP 350: version 0 keeps the checksum of BIP 173.
+    """Return the address of a witness program. `prefix` is "bc", or "tb" on test networks."""
+    # BIP 350 keeps the checksum of BIP 173 for witness version 0.
     return _encode(prefix, (version, *_words(program)), _BECH32 if version == 0 else _BECH32M)
 
 
 def is_segwit_address(text: str, prefix: str) -> bool:
-    """Whether it is one as `segwit_address` writes it, by its checksum."""
+    """Return whether `text` has this prefix and the checksum that `segwit_address` would give it."""
     data = text.removeprefix(f"{prefix}1")
     if data == text or len(data) < 8 or not set(data) <= set(_ALPHABET):
         return False
@@ -23,7 +23,7 @@ def is_segwit_address(text: str, prefix: str) -> bool:
 
 
 def is_bech32(text: str) -> bool:
-    """Whether it is one as `bech32` writes it, by its checksum."""
+    """Return whether `text` is lower-case Bech32 with a valid BIP 173 checksum."""
     prefix, _, data = text.rpartition("1")
     if not prefix or len(data) < 6 or not set(data) <= set(_ALPHABET):
         return False
@@ -31,7 +31,7 @@ def is_bech32(text: str) -> bool:
 
 
 def bech32(prefix: str, data: bytes) -> str:
-    """BIP 173's text of any bytes; prefix: lower-case ASCII."""
+    """Encode arbitrary bytes in Bech32 (BIP 173). `prefix` must be lower-case ASCII."""
     return _encode(prefix, _words(data), _BECH32)
 
 
@@ -42,17 +42,19 @@ def _encode(prefix: str, words: tuple[int, ...], constant: int) -> str:
 
 
 def _expanded(prefix: str) -> tuple[int, ...]:
+    """Expand the human-readable prefix into values for the checksum (BIP 173)."""
     return (*(ord(character) >> 5 for character in prefix), 0, *(ord(each) & 31 for each in prefix))
 
 
 def _words(data: bytes) -> tuple[int, ...]:
-    """Groups of 5 bits, the last one filled with zeros."""
+    """Split `data` into groups of 5 bits, padding the last group with zeros."""
     count = -(-len(data) * 8 // 5)
     number = int.from_bytes(data, "big") << (count * 5 - len(data) * 8)
     return tuple(number >> 5 * (count - 1 - position) & 31 for position in range(count))
 
 
 def _polymod(values: Iterable[int]) -> int:
+    """Compute the BCH checksum polynomial of BIP 173 over 5-bit values."""
     checksum = 1
     for value in values:
         top = checksum >> 25

@@ -1,8 +1,11 @@
-"""FROST for BIP340 signatures: BIP 445 (draft of June 2026), to be read beside it.
+"""FROST for BIP340 signatures, as specified in BIP 445 (draft of June 2026). Read this module beside the BIP.
 
-Names, steps and failures are the BIP's. Three things differ in form. Secret scalars are bytes that only
-libsecp256k1 computes with, in constant time; public ones are Python integers. A context checks and computes
-when it is made, and once, what the BIP repeats in each algorithm. A tweak carries its mode.
+The names, steps and failures are those of the BIP. The form differs in three ways:
+
+* Secret scalars are bytes on which only libsecp256k1 computes, in constant time. Public scalars are Python
+  integers.
+* A context object validates and computes once what the BIP repeats in each algorithm.
+* Each tweak carries its own mode (plain or x-only).
 """
 
 import hashlib
@@ -30,9 +33,9 @@ G = SECP256K1.base_multiply(SECP256K1.encode_int(1))
 
 
 class InvalidContribution(EncodingError):
-    """Somebody's message is no valid contribution; `field` is "pubnonce", "aggnonce" or "psig".
+    """A participant sent an invalid value. `field` is "pubnonce", "aggnonce" or "psig".
 
-    signer: the sender's place in the list, from 0; None for whoever aggregated the nonces.
+    `signer` is the sender's zero-based position in the list, or None for the aggregator of the nonces.
     """
 
     code = "invalid_contribution"
@@ -43,7 +46,11 @@ class InvalidContribution(EncodingError):
 
 
 class TweakContext(NamedTuple):
-    """Q: the threshold public key so far; gacc: 1 or -1; tacc: accumulated tweak."""
+    """The BIP's Tweak Context.
+
+    `Q` is the threshold public key after the tweaks so far, `gacc` is 1 or -1, and `tacc` is the accumulated
+    tweak.
+    """
 
     Q: Point
     gacc: int
@@ -52,10 +59,10 @@ class TweakContext(NamedTuple):
 
 @dataclass(frozen=True)
 class SignersContext:
-    """Who signs with which key. Valid once made: ValidateSignersCtx is its constructor.
+    """The BIP's Signers Context. The constructor runs ValidateSignersCtx and raises `InvalidParameters`.
 
-    n, t: participants and threshold; ids: distinct, 0..n - 1; pubshares: one for each id, 33 bytes;
-    thresh_pk: 33 bytes. Raises InvalidParameters.
+    `n` is the number of participants and `t` is the threshold. `ids` are distinct and in 0..n - 1.
+    `pubshares` has one 33-byte public share for each id. `thresh_pk` is the 33-byte threshold public key.
     """
 
     n: int
@@ -69,15 +76,15 @@ class SignersContext:
         _require(self.t <= len(self.ids) <= self.n, "ids", "must be t to n signers")
         _require(len(self.pubshares) == len(self.ids), "pubshares", "must be one for each id")
         points = []
-        for number, (each, pubshare) in enumerate(zip(self.ids, self.pubshares, strict=True)):
-            _require(0 <= each < self.n, "ids", f"number {number} is out of range")
+        for number, (signer_id, pubshare) in enumerate(zip(self.ids, self.pubshares, strict=True)):
+            _require(0 <= signer_id < self.n, "ids", f"number {number} is out of range")
             try:
                 points.append(SECP256K1.parse_point(pubshare))
             except InvalidPoint:
                 raise InvalidParameters("pubshares", f"number {number} is no point") from None
         _require(len(set(self.ids)) == len(self.ids), "ids", "must be distinct")
-        # DeriveThreshPubkey.
-        values = {each + 1: point for each, point in zip(self.ids, points, strict=True)}
+        # This is the BIP's DeriveThreshPubkey.
+        values = {signer_id + 1: point for signer_id, point in zip(self.ids, points, strict=True)}
         try:
             thresh_pk = interpolate_point(SECP256K1, values).encoded
         except PointAtInfinity:
@@ -86,7 +93,7 @@ class SignersContext:
 
 
 class SessionValues(NamedTuple):
-    """What GetSessionValues returns; b, e, gacc, tacc: public scalars."""
+    """The result of GetSessionValues. `b`, `e`, `gacc` and `tacc` are public scalars."""
 
     Q: Point
     gacc: int
@@ -98,7 +105,7 @@ class SessionValues(NamedTuple):
 
 @dataclass(frozen=True)
 class SessionContext:
-    """One message and the nonces that sign it. aggnonce: 66 bytes."""
+    """The BIP's Session Context: signers, aggregate nonce (66 bytes), tweaks and message."""
 
     signers_ctx: SignersContext
     aggnonce: bytes
@@ -107,12 +114,13 @@ class SessionContext:
 
     @cached_property
     def values(self) -> SessionValues:
-        """GetSessionValues.
+        """Compute the session values (GetSessionValues).
 
-        Raises InvalidParameters for a bad tweak, InvalidContribution for a bad aggregate nonce.
+        Raises `InvalidParameters` for an invalid tweak and `InvalidContribution` for an invalid aggregate
+        nonce.
         """
         Q, gacc, tacc = tweaked_key(self.signers_ctx.thresh_pk, self.tweaks)
-        ser_ids = b"".join(each.to_bytes(4, "big") for each in sorted(self.signers_ctx.ids))
+        ser_ids = b"".join(signer_id.to_bytes(4, "big") for signer_id in sorted(self.signers_ctx.ids))
         b = _hash_to_int("BIP0445/noncecoef", ser_ids, self.aggnonce, xbytes(Q), self.msg)
         R = _final_nonce(self.aggnonce, b)
         e = _hash_to_int("BIP0340/challenge", xbytes(R), xbytes(Q), self.msg)
@@ -123,12 +131,12 @@ class SessionContext:
 
 
 def tweak_ctx_init(thresh_pk: bytes) -> TweakContext:
-    """TweakCtxInit. Raises InvalidPoint."""
+    """Return the tweak context of an untweaked key (TweakCtxInit). Raises `InvalidPoint`."""
     return TweakContext(SECP256K1.parse_point(thresh_pk), 1, 0)
 
 
 def apply_tweak(tweak_ctx: TweakContext, tweak: Tweak) -> TweakContext:
-    """ApplyTweak. Raises InvalidParameters."""
+    """Return the tweak context after one more tweak (ApplyTweak). Raises `InvalidParameters`."""
     Q, gacc, tacc = tweak_ctx
     g = -1 if tweak.x_only and not has_even_y(Q) else 1
     try:
@@ -146,7 +154,7 @@ def apply_tweak(tweak_ctx: TweakContext, tweak: Tweak) -> TweakContext:
 
 
 def tweaked_key(thresh_pk: bytes, tweaks: Sequence[Tweak]) -> TweakContext:
-    """The threshold public key after all tweaks, in order. Raises InvalidParameters."""
+    """Apply all tweaks to the threshold public key, in order. Raises `InvalidParameters`."""
     tweak_ctx = tweak_ctx_init(thresh_pk)
     for tweak in tweaks:
         tweak_ctx = apply_tweak(tweak_ctx, tweak)
@@ -164,10 +172,10 @@ def nonce_gen(
     msg: bytes | None = None,
     extra_in: bytes = b"",
 ) -> tuple[bytearray, bytes]:
-    """NonceGen: (secnonce, pubnonce), 64 and 66 bytes.
+    """Generate a nonce (NonceGen) and return (secnonce, pubnonce), of 64 and 66 bytes.
 
-    rand_: 32 fresh bytes from a CSPRNG, the BIP's rand'; thresh_pk: x-only. All else is defence in depth
-    against a bad one. Raises InvalidScalar (probability 2^-127).
+    `rand_` is the BIP's rand': 32 fresh bytes from a CSPRNG. The other arguments are defence in depth against
+    a bad generator; `thresh_pk` is x-only. Raises `InvalidScalar` (probability 2^-127).
     """
     rand = rand_
     if secshare is not None:
@@ -185,7 +193,7 @@ def nonce_gen(
 
 
 def nonce_agg(pubnonces: Sequence[bytes]) -> bytes:
-    """NonceAgg: the aggregate nonce, 66 bytes. Raises InvalidContribution that names a signer."""
+    """Return the 66-byte aggregate nonce (NonceAgg). Raises `InvalidContribution`, which names a signer."""
     nonces = []
     for number, pubnonce in enumerate(pubnonces):
         try:
@@ -201,10 +209,11 @@ def nonce_agg(pubnonces: Sequence[bytes]) -> bytes:
 def sign(
     secnonce: bytearray, secshare: bytes, my_id: int, session_ctx: SessionContext, pubnonce: bytes = b""
 ) -> bytes:
-    """Sign: a partial signature, 32 bytes. Spends secnonce.
+    """Return this signer's 32-byte partial signature (Sign), and overwrite `secnonce` with zeros.
 
-    pubnonce: what NonceGen gave with it, which the last step else computes again. Raises InvalidParameters,
-    InvalidContribution; UnknownFault if it computed wrongly.
+    `pubnonce` is the public nonce that NonceGen returned with `secnonce`. If it is omitted, the final
+    self-check recomputes it. Raises `InvalidParameters` or `InvalidContribution`, or `UnknownFault` if the
+    self-check fails.
     """
     k_1, k_2 = spend_nonce(SECP256K1, secnonce)
     ids, pubshares = session_ctx.signers_ctx.ids, session_ctx.signers_ctx.pubshares
@@ -215,7 +224,7 @@ def sign(
         raise InvalidParameters("secshare", "is out of range") from None
     _require(pubshare in pubshares, "secshare", "is not a signer's")
     _require(my_id in ids, "my_id", "is not a signer's")
-    # Every public factor and sign is gathered first: a secret meets one multiplication.
+    # All public factors and signs are combined first, so that each secret is multiplied only once.
     sign_r, g = (1 if has_even_y(point) else -1 for point in (R, Q))
     factor = e * derive_interpolating_value(ids, my_id) * g * gacc
     psig = SECP256K1.scalar_sum(
@@ -235,9 +244,9 @@ def partial_sig_verify(
     msg: bytes,
     i: int,
 ) -> bool:
-    """PartialSigVerify: did signer number i of the lists, from 0, send a good partial signature?
+    """Return whether the signer at zero-based position `i` sent a valid partial signature (PartialSigVerify).
 
-    Raises InvalidContribution for a public nonce that is none.
+    Raises `InvalidContribution` for an invalid public nonce.
     """
     session_ctx = SessionContext(signers_ctx, nonce_agg(pubnonces), tweaks, msg)
     ids, pubshares = signers_ctx.ids, signers_ctx.pubshares
@@ -247,7 +256,7 @@ def partial_sig_verify(
 def partial_sig_verify_internal(
     psig: bytes, my_id: int, pubnonce: bytes, pubshare: bytes, session_ctx: SessionContext
 ) -> bool:
-    """PartialSigVerifyInternal, for a public nonce that was parsed before."""
+    """Verify a partial signature (PartialSigVerifyInternal). `pubnonce` must have been validated before."""
     Q, gacc, _, b, R, e = session_ctx.values
     try:
         s = SECP256K1.decode_int(psig)
@@ -256,7 +265,7 @@ def partial_sig_verify_internal(
     R_1, R_2 = _parse_pubnonce(pubnonce)
     sign_r, g = (1 if has_even_y(point) else -1 for point in (R, Q))
     factor = e * derive_interpolating_value(session_ctx.signers_ctx.ids, my_id) * g * gacc
-    # s * G = Re + factor * P, with the nonce's sign moved to the other terms.
+    # Check s * G = Re + factor * P, with the sign of the nonce moved to the other terms.
     terms = [R_1, _multiply(R_2, b), _multiply(SECP256K1.parse_point(pubshare), sign_r * factor)]
     if s:
         terms.append(SECP256K1.base_multiply(SECP256K1.encode_int(-sign_r * s)))
@@ -264,10 +273,10 @@ def partial_sig_verify_internal(
 
 
 def partial_sig_agg(psigs: Sequence[bytes], session_ctx: SessionContext) -> bytes:
-    """PartialSigAgg: 64 bytes, a BIP340 signature if every partial signature is good.
+    """Aggregate partial signatures into 64 bytes (PartialSigAgg).
 
-    psigs: one of each signer, in their order. Raises InvalidParameters; InvalidContribution that names a
-    signer.
+    The result is a BIP340 signature if every partial signature is valid. `psigs` has one entry for each
+    signer, in the signers' order. Raises `InvalidParameters`, or `InvalidContribution`, which names a signer.
     """
     _require(len(psigs) == len(session_ctx.signers_ctx.ids), "psigs", "must be one of each signer")
     Q, _, tacc, _, R, e = session_ctx.values
@@ -284,8 +293,11 @@ def partial_sig_agg(psigs: Sequence[bytes], session_ctx: SessionContext) -> byte
 
 
 def derive_interpolating_value(ids: Sequence[int], my_id: int) -> int:
-    """DeriveInterpolatingValue: participant `id` holds the polynomial's value at id + 1."""
-    indices = [each + 1 for each in ids]
+    """Return the Lagrange coefficient of `my_id` (DeriveInterpolatingValue).
+
+    The participant with a given id holds the polynomial's value at id + 1.
+    """
+    indices = [signer_id + 1 for signer_id in ids]
     return SECP256K1.decode_int(lagrange_coefficient(SECP256K1, indices, my_id + 1))
 
 
@@ -294,7 +306,7 @@ def has_even_y(point: Point) -> bool:
 
 
 def xbytes(point: Point) -> bytes:
-    """The x-only encoding, 32 bytes."""
+    """Return the 32-byte x-only encoding of a point."""
     return point.encoded[1:]
 
 
@@ -309,7 +321,7 @@ def _tag(name: str) -> bytes:
 
 
 def _hash(tag: str, *data: bytes) -> bytes:
-    """BIP 340's tagged hash."""
+    """Return the BIP 340 tagged hash of the concatenated `data`."""
     return hashlib.sha256(_tag(tag) + b"".join(data)).digest()
 
 
@@ -330,7 +342,7 @@ def _parse_pubnonce(pubnonce: bytes) -> tuple[Point, Point]:
 
 
 def _sum_ext(points: Sequence[Point]) -> bytes:
-    """cbytes_ext of the sum: infinity, which cheating signers can make, is all zeros."""
+    """Return cbytes_ext of the sum. Infinity, which cheating signers can cause, is encoded as zeros."""
     try:
         return SECP256K1.sum(points).encoded
     except PointAtInfinity:
@@ -338,6 +350,7 @@ def _sum_ext(points: Sequence[Point]) -> bytes:
 
 
 def _final_nonce(aggnonce: bytes, b: int) -> Point:
+    """Return the final nonce R = R_1 + b * R_2, or G if that sum is infinity."""
     halves = (aggnonce[:_POINT], aggnonce[_POINT:])
     try:
         R_1, R_2 = (None if half == _INFINITY else SECP256K1.parse_point(half) for half in halves)
@@ -347,5 +360,6 @@ def _final_nonce(aggnonce: bytes, b: int) -> Point:
     try:
         return SECP256K1.sum(terms)
     except PointAtInfinity:
-        # The BIP's "Dealing with Infinity in Nonce Aggregation": go on, so that the cheater can be named.
+        # The BIP's section "Dealing with Infinity in Nonce Aggregation" continues with G, so that the
+        # cheating signer can be identified later.
         return G

@@ -1,4 +1,7 @@
-"""Matrices of bits, eight to a byte, the first in the highest bit; only integer and bit operations."""
+"""Bit matrices in numpy, handled with integer and bit operations only.
+
+Each byte packs eight bits, the first one in the highest position.
+"""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, TypeAlias
@@ -10,14 +13,15 @@ if TYPE_CHECKING:
 else:
 
     class _Later:
-        """numpy, loaded at its first use: only ECDSA takes it, and every program would start slower."""
+        """A proxy that imports numpy on first use. Only ECDSA needs numpy, and the import slows start-up."""
 
         def __getattr__(self, name: str) -> Any:
             import numpy
 
             vars(self).update(vars(numpy))
-            # glibc gives free memory back from 128 KiB on, and new pages cost more than the arithmetic in
-            # them: a tenth of a signature. Once a larger block was freed, it keeps the smaller (mallopt(3)).
+            # glibc returns free blocks of 128 KiB or more to the system, and getting new pages costs more
+            # than the arithmetic in them: a tenth of a signature's time. After one larger block has been
+            # freed, glibc retains the smaller ones (mallopt(3)).
             numpy.empty(1 << 20, numpy.uint8)
             return getattr(numpy, name)
 
@@ -29,21 +33,21 @@ __all__ = ["Bits", "from_rows", "np", "to_rows", "transpose", "unpack"]
 
 
 def from_rows(rows: Sequence[bytes], size: int) -> Bits:
-    """The matrix whose rows have `size` bytes each; a row may come in pieces."""
+    """Build a matrix with rows of `size` bytes. A row may be split over several entries of `rows`."""
     return np.frombuffer(b"".join(rows), np.uint8).reshape(-1, size)
 
 
 def to_rows(matrix: Bits) -> list[bytes]:
-    """Every row as bytes."""
-    # As one item of opaque bytes each, they become Python's in one call.
+    """Return each row of the matrix as bytes."""
+    # When each row is viewed as one raw item, a single call converts all rows to Python bytes.
     rows: list[bytes] = matrix.view(f"V{matrix.shape[1]}").reshape(-1).tolist()
     return rows
 
 
 def transpose(matrix: Bits) -> Bits:
-    """Rows become columns; both numbers of bits are multiples of 8."""
+    """Transpose a bit matrix. Both of its dimensions, in bits, must be multiples of 8."""
     high, wide = matrix.shape[0] // 8, matrix.shape[1]
-    # Each 8 times 8 bits are one integer, which three exchanges turn (Warren, Hacker's Delight, 7-3).
+    # Each block of 8 by 8 bits is one integer, which three swaps transpose (Warren, Hacker's Delight, 7-3).
     blocks = matrix.reshape(high, 8, wide).transpose(2, 0, 1).copy().view(">u8").astype(np.uint64)
     for shift, mask in _EXCHANGES:
         moved = (blocks ^ (blocks >> shift)) & mask
@@ -53,5 +57,5 @@ def transpose(matrix: Bits) -> Bits:
 
 
 def unpack(data: bytes) -> Bits:
-    """One element, 0 or 1, for each bit."""
+    """Return an array with one element, 0 or 1, for each bit of `data`."""
     return np.unpackbits(np.frombuffer(data, np.uint8))

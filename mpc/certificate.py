@@ -1,8 +1,9 @@
-"""The public result of a share set and the signatures that make it usable (R25). Nothing here is secret.
+"""Share set certificates: the public result of a dealing and the signatures that make it usable (R25).
 
-The statement says what was made, by whom and for whom. Every member signs it twice: `prepared` when its
-pending share is stored, `activated` when it holds all prepared signatures. All of both are the final
-certificate; whoever holds it can convince a member that missed the end.
+The statement records which keys were shared, by whom and for whom. Every participant signs it twice:
+`prepared` when it has stored its pending share, and `activated` when it holds all prepared signatures. All
+signatures of both kinds form the final certificate, which can convince a participant that missed the end of
+the ceremony. Nothing in this module is secret.
 """
 
 from collections.abc import Sequence
@@ -26,9 +27,9 @@ MAX_CERTIFICATE_BYTES = MAX_STATEMENT_BYTES + 2 * SIGNATURE_SIZE * MAX_PARTICIPA
 
 @dataclass(frozen=True)
 class CurveResult:
-    """One curve's part of the result.
+    """The public result of a dealing on one curve.
 
-    root_key, public_shares (of the receivers): encoded points; chain_code: 32 bytes.
+    `root_key` and the receivers' `public_shares` are encoded points. `chain_code` has 32 bytes.
     """
 
     curve: str
@@ -39,10 +40,10 @@ class CurveResult:
 
 @dataclass(frozen=True)
 class Statement:
-    """What all members sign.
+    """The public result of a dealing, which all participants sign.
 
-    ssid: 32 bytes; curves: one result for each of context.curves, in that order; pair_setup_hash: of what the
-    receivers published for mpc.pairs.
+    `ssid` is the 32-byte sub-session id. `curves` has one result for each of `context.curves`, in that order.
+    `pair_setup_hash` covers the messages that the receivers published for `mpc.pairs`.
     """
 
     context: SessionContext
@@ -62,7 +63,7 @@ class Statement:
 
     @classmethod
     def parse(cls, data: bytes) -> "Statement":
-        """Raises EncodingError. Points are validated by `check`."""
+        """Parse an encoded statement. Raises `EncodingError`. The points are validated only by `check`."""
         return parse_record(data, MAX_STATEMENT_BYTES, _read_statement)
 
     def hash(self) -> bytes:
@@ -73,40 +74,44 @@ class Statement:
         return tagged_hash("quorate/statement/v1", self.encode())
 
     def certificate_hash(self) -> bytes:
-        """The identity of the share set, 32 bytes: of what was certified, not of the signatures.
+        """Return the 32-byte identity of the share set, which covers the statement but not the signatures.
 
-        A member can sign the same message in many valid ways (RFC 8032 nonces are its own choice); were they
-        in the hash, one member could leave all others with different anchors for one key.
+        A participant can produce many valid signatures of one message, because it chooses its own RFC 8032
+        nonces. If the hash covered the signatures, one participant could leave all others with different
+        trust anchors for the same key.
         """
         return tagged_hash("quorate/certificate/v1", self.hash())
 
     def result(self, curve: str) -> CurveResult:
+        """Return the result for the named curve. Raises `InvalidCertificate` if the set lacks that curve."""
         for result in self.curves:
             if result.curve == curve:
                 return result
         raise InvalidCertificate("curves", f"has no {curve}")
 
     def root_extended_public_keys(self) -> dict[str, str]:
-        """Curve name -> text of the root extended public key."""
+        """Return the encoded root extended public key of each curve, by curve name."""
         return {
-            each.curve: ExtendedPublicKey(each.curve, each.root_key, each.chain_code).encode()
-            for each in self.curves
+            result.curve: ExtendedPublicKey(result.curve, result.root_key, result.chain_code).encode()
+            for result in self.curves
         }
 
     def check(self) -> None:
-        """Are the public shares of each curve one sharing of its root key with exactly this threshold?
+        """Check that each curve's public shares are a sharing of its root key with exactly this threshold.
 
-        Raises InvalidCertificate.
+        Raises `InvalidCertificate`.
         """
         for result in self.curves:
             curve = curve_named(result.curve)
             try:
                 root = curve.parse_point(result.root_key)
                 shares = [curve.parse_point(share) for share in result.public_shares]
-                # The root is the value at 0, so that root and shares are values at consecutive integers.
+                # The root key is the value at 0, so the root key and the shares are values at consecutive
+                # integers.
                 if has_exact_degree(curve, [root, *shares], self.context.threshold):
                     continue
-                # That takes no multiplication, and implies the root; this only tells what is wrong.
+                # The check above needs no multiplication and also covers the root key. The interpolation
+                # below only selects the error message.
                 first = dict(enumerate(shares[: self.context.threshold], start=1))
                 interpolated = interpolate_point(curve, first)
             except (EncodingError, PointAtInfinity) as error:
@@ -118,7 +123,7 @@ class Statement:
 
 @dataclass(frozen=True)
 class Certificate:
-    """A statement with every member's two signatures (Ed25519, 64 bytes), in index order."""
+    """A statement with both Ed25519 signatures (64 bytes each) of every participant, in index order."""
 
     statement: Statement
     prepared: tuple[bytes, ...]
@@ -132,18 +137,18 @@ class Certificate:
 
     @classmethod
     def parse(cls, data: bytes) -> "Certificate":
-        """Raises EncodingError. Call `verify` before believing it."""
+        """Parse an encoded certificate. Raises `EncodingError`. Call `verify` before trusting the result."""
         return parse_record(data, MAX_CERTIFICATE_BYTES, _read_certificate)
 
     def hash(self) -> bytes:
-        """The identity of the share set; see Statement.certificate_hash."""
+        """Return the identity of the share set (see `Statement.certificate_hash`)."""
         return self.statement.certificate_hash()
 
     def verify(self) -> None:
-        """Check every signature with the keys in the statement, and the statement's algebra.
+        """Verify every signature and the statement's public shares. Raises `InvalidCertificate`.
 
-        Raises InvalidCertificate. The keys are the statement's own: the caller compares
-        `statement.context.manifest_hash` with the manifest it has pinned.
+        The verification keys come from the statement itself, so the caller must compare
+        `statement.context.manifest_hash` with the manifest that it has pinned.
         """
         context = self.statement.context
         if len(self.prepared) != context.size or len(self.activated) != context.size:
@@ -155,18 +160,18 @@ class Certificate:
 
 
 def prepared_message(statement: Statement) -> bytes:
-    """What a member signs when its pending share is stored durably (R25)."""
+    """Return the message that a participant signs once its pending share is stored durably (R25)."""
     return tagged_hash("quorate/prepared/v1", statement.hash())
 
 
 def activated_message(statement: Statement, prepared: Sequence[bytes]) -> bytes:
-    """What a member signs when it holds all n prepared signatures (R25)."""
+    """Return the message that a participant signs once it holds all n prepared signatures (R25)."""
     signatures = tagged_hash("quorate/prepared-signatures/v1", *prepared)
     return tagged_hash("quorate/activated/v1", statement.hash(), signatures)
 
 
 def is_signed(verify_key: bytes, message: bytes, signature: bytes) -> bool:
-    """Is this Ed25519 signature valid? libsodium refuses small-order keys and non-canonical S."""
+    """Verify an Ed25519 signature with libsodium, which rejects small-order keys and non-canonical S."""
     if len(signature) != SIGNATURE_SIZE:
         return False
     try:

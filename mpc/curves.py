@@ -1,12 +1,12 @@
-"""secp256k1 (libsecp256k1) and the prime-order subgroup of Ed25519 (libsodium) behind one interface.
+"""One interface for secp256k1 (libsecp256k1) and the prime-order subgroup of Ed25519 (libsodium).
 
-A scalar is its own 32-byte encoding in [1, order - 1]: big-endian for secp256k1 (SEC 1), little-endian for
-Ed25519 (RFC 8032). A Point is an element of the prime-order group other than the neutral one; a sum that is
-neutral raises PointAtInfinity.
+A scalar is represented by its 32-byte encoding and lies in [1, order - 1]. It is big-endian for secp256k1
+(SEC 1) and little-endian for Ed25519 (RFC 8032). A `Point` is an element of the prime-order group other than
+the identity. A sum that equals the identity raises `PointAtInfinity`.
 
-Constant time: k*G and all scalar arithmetic run in the libraries' constant-time code, on bytes. `multiply`
-(k*P) is variable time on secp256k1 and only ever gets public scalars. What Python adds (copies, object
-handling) is not constant time.
+k*G and all scalar arithmetic run on bytes in the libraries' constant-time code. `multiply` (k*P) takes
+variable time on secp256k1 and is only given public scalars. The work that Python adds, such as copying and
+object handling, is not constant-time.
 """
 
 from abc import ABC, abstractmethod
@@ -23,19 +23,19 @@ from nacl.exceptions import RuntimeError as SodiumError
 from mpc.errors import InvalidParameters, InvalidPoint, InvalidScalar, PointAtInfinity
 
 SCALAR_SIZE = 32
-# A point as libsecp256k1 keeps it.
+# The C type of libsecp256k1's internal representation of a point.
 PARSED = ffi.typeof("secp256k1_pubkey *")
 
 
 class Point:
-    """An opaque, validated group element; compares and hashes by its encoding."""
+    """An opaque, validated group element. Equality and hashing use its encoding."""
 
     __slots__ = ("_encoded", "raw")
 
     def __init__(self, encoded: bytes | None, raw: Any = None) -> None:
         self._encoded = encoded
-        # libsecp256k1's parsed form: parsing costs a square root, so it is done once. Many points on the way
-        # to a sum are never encoded.
+        # This caches libsecp256k1's parsed form, because parsing costs a square root. The encoding is
+        # computed lazily, because many intermediate points are never encoded.
         self.raw = raw
 
     @property
@@ -61,7 +61,7 @@ def _compressed(raw: Any) -> bytes:
 
 
 class Curve(ABC):
-    """A group of prime order with its encodings. point_size: bytes of an encoded point."""
+    """A prime-order group with its encodings. `point_size` is the length of an encoded point in bytes."""
 
     name: str
     order: int
@@ -69,11 +69,13 @@ class Curve(ABC):
     byte_order: Literal["big", "little"]
 
     def encode_int(self, value: int) -> bytes:
-        """The scalar `value` mod order, for public values only (Python integers are not constant time)."""
+        """Encode `value` mod order as a scalar. Use only public values: Python integers are not
+        constant-time.
+        """
         return (value % self.order).to_bytes(SCALAR_SIZE, self.byte_order)
 
     def decode_int(self, data: bytes) -> int:
-        """The integer in [0, order - 1] that 32 public bytes encode. Raises InvalidScalar."""
+        """Decode 32 public bytes as an integer in [0, order - 1]. Raises `InvalidScalar`."""
         value = int.from_bytes(data, self.byte_order)
         if len(data) != SCALAR_SIZE or value >= self.order:
             raise InvalidScalar("scalar", "not in [0, order - 1]")
@@ -83,31 +85,32 @@ class Curve(ABC):
     def parse_scalar(self, data: bytes) -> bytes:
         """Return `data` if it is a scalar in [1, order - 1].
 
-        Raises InvalidScalar, which never carries the value.
+        Raises `InvalidScalar`, which never contains the value.
         """
 
     @abstractmethod
     def scalar_from_uniform(self, data: bytes) -> bytes:
-        """A scalar from 64 uniform bytes, with a bias below 2^-127.
+        """Derive a scalar from 64 uniform bytes, with a bias below 2^-127.
 
-        Raises InvalidScalar (probability 2^-250).
+        Raises `InvalidScalar` (probability 2^-250).
         """
 
     @abstractmethod
     def scalar_add(self, left: bytes, right: bytes) -> bytes:
-        """left + right mod order. Raises InvalidScalar if that is 0."""
+        """Return left + right mod order. Raises `InvalidScalar` if the sum is 0."""
 
     def scalar_sum(self, scalars: Iterable[bytes]) -> bytes:
-        """The sum of at least one scalar.
+        """Return the sum of one or more scalars.
 
-        Raises InvalidScalar for a total of 0, never for a partial sum of 0.
+        Raises `InvalidScalar` if the total is 0, but not if only a partial sum is 0.
         """
         total: bytes | None = None
         for scalar in scalars:
             try:
                 total = scalar if total is None else self.scalar_add(total, scalar)
             except InvalidScalar:
-                # Of valid scalars only a sum of 0 raises: two dealers can agree on it.
+                # For valid scalars this error means a partial sum of 0, which two colluding dealers can
+                # arrange.
                 total = None
         if total is None:
             raise InvalidScalar("scalar", "sum is 0")
@@ -115,36 +118,36 @@ class Curve(ABC):
 
     @abstractmethod
     def scalar_multiply(self, left: bytes, right: bytes) -> bytes:
-        """left * right mod order."""
+        """Return left * right mod order."""
 
     @abstractmethod
     def parse_point(self, data: bytes) -> Point:
-        """The point with this canonical encoding. Raises InvalidPoint."""
+        """Parse and validate the canonical encoding of a point. Raises `InvalidPoint`."""
 
     @abstractmethod
     def base_multiply(self, scalar: bytes) -> Point:
-        """scalar * G, in constant time."""
+        """Return scalar * G, computed in constant time."""
 
     @abstractmethod
     def multiply(self, point: Point, scalar: bytes) -> Point:
-        """scalar * point; `scalar` must be public."""
+        """Return scalar * point. `scalar` must be public, because this may take variable time."""
 
     @abstractmethod
     def add(self, left: Point, right: Point) -> Point:
-        """left + right. Raises PointAtInfinity."""
+        """Return left + right. Raises `PointAtInfinity`."""
 
     @abstractmethod
     def negate(self, point: Point) -> Point:
-        """-point."""
+        """Return -point."""
 
     def subtract(self, left: Point, right: Point) -> Point:
-        """left - right. Raises PointAtInfinity."""
+        """Return left - right. Raises `PointAtInfinity`."""
         return self.add(left, self.negate(right))
 
     def sum(self, points: Iterable[Point]) -> Point:
-        """The sum of at least one point.
+        """Return the sum of one or more points.
 
-        Raises PointAtInfinity for a neutral total, never for a neutral partial sum.
+        Raises `PointAtInfinity` if the total is the identity, but not if only a partial sum is.
         """
         total: Point | None = None
         for point in points:
@@ -159,7 +162,7 @@ class Curve(ABC):
         return total
 
     def cancels(self, points: Iterable[Point]) -> bool:
-        """Is the sum of these points, at least one, the neutral element?"""
+        """Return whether one or more points add up to the identity."""
         try:
             self.sum(points)
         except PointAtInfinity:
@@ -179,15 +182,15 @@ class _Secp256k1(Curve):
         return data
 
     def scalar_from_uniform(self, data: bytes) -> bytes:
-        # Rejection instead of reduction keeps the secret out of Python integers; 2^-128 that the second half
-        # is needed.
+        # Rejection sampling, unlike reduction, keeps the secret out of Python integers. The second half is
+        # needed with probability 2^-128.
         try:
             return self.parse_scalar(data[:SCALAR_SIZE])
         except InvalidScalar:
             return self.parse_scalar(data[SCALAR_SIZE : 2 * SCALAR_SIZE])
 
-    # coincurve's PrivateKey computes a public key at every step (40 us); these are the library's own scalar
-    # operations.
+    # These methods call libsecp256k1's scalar operations directly, because coincurve's PrivateKey computes a
+    # public key at every step (40 us).
     def scalar_add(self, left: bytes, right: bytes) -> bytes:
         result = ffi.new("unsigned char[32]", self.parse_scalar(left))
         if not lib.secp256k1_ec_seckey_tweak_add(GLOBAL_CONTEXT.ctx, result, self.parse_scalar(right)):
@@ -201,8 +204,8 @@ class _Secp256k1(Curve):
         return bytes(ffi.buffer(result))
 
     def parse_point(self, data: bytes) -> Point:
-        # libsecp256k1 also reads uncompressed and hybrid forms: the length keeps the encoding unique (test
-        # 18).
+        # libsecp256k1 also parses the uncompressed and hybrid forms. The length check keeps the encoding
+        # unique (test 18).
         if len(data) != self.point_size:
             raise InvalidPoint("point", "not 33 bytes")
         raw = ffi.new(PARSED)
@@ -230,7 +233,7 @@ class _Secp256k1(Curve):
 
     def sum(self, points: Iterable[Point]) -> Point:
         terms = [point.raw for point in points]
-        # libsecp256k1 ends the process when asked to combine nothing.
+        # libsecp256k1 aborts the process if it is asked to combine an empty list.
         total = ffi.new(PARSED)
         if not terms or not lib.secp256k1_ec_pubkey_combine(GLOBAL_CONTEXT.ctx, total, terms, len(terms)):
             raise PointAtInfinity(self.name)
@@ -263,8 +266,8 @@ class _Ed25519(Curve):
         return bytes(sodium.crypto_core_ed25519_scalar_mul(left, right))
 
     def parse_point(self, data: bytes) -> Point:
-        # Rejects non-canonical, off-curve and small-order encodings and everything outside the prime-order
-        # subgroup.
+        # libsodium rejects non-canonical, off-curve and small-order encodings, and every other point outside
+        # the prime-order subgroup.
         if len(data) != self.point_size or not sodium.crypto_core_ed25519_is_valid_point(data):
             raise InvalidPoint("point", "not in the prime-order subgroup of Ed25519")
         return Point(data)
@@ -290,7 +293,7 @@ class _Ed25519(Curve):
         return self._point(sodium.crypto_core_ed25519_sub(self._neutral, point.encoded))
 
     def sum(self, points: Iterable[Point]) -> Point:
-        # libsodium's addition takes and returns the neutral element, so partial sums need no care.
+        # libsodium's addition accepts and returns the identity, so partial sums need no special handling.
         terms = [point.encoded for point in points] or [self._neutral]
         return self._point(reduce(sodium.crypto_core_ed25519_add, terms))
 
@@ -306,12 +309,12 @@ class _Ed25519(Curve):
 SECP256K1: Curve = _Secp256k1()
 ED25519: Curve = _Ed25519()
 _CURVES = {curve.name: curve for curve in (SECP256K1, ED25519)}
-# The only order in which a signed object lists them, so that one choice has one encoding.
+# Signed objects must list curves in this order, so that each selection has exactly one encoding.
 CURVE_NAMES = tuple(_CURVES)
 
 
 def curve_named(name: str) -> Curve:
-    """The curve called "secp256k1" or "ed25519". Raises InvalidParameters."""
+    """Return the curve named "secp256k1" or "ed25519". Raises `InvalidParameters` for any other name."""
     if name not in _CURVES:
         raise InvalidParameters("curve", "must be secp256k1 or ed25519")
     return _CURVES[name]

@@ -1,22 +1,27 @@
-"""KeyGen, Reshare and Import: commit-reveal Feldman dealing on both curves at once, ending in a certificate
-by all.
+"""Distributed key generation (DKG), resharing and key import, by commit-reveal Feldman dealing.
+
+One run covers both curves and ends in a certificate that all participants have signed.
 
     round 0  hello      nonce, commitment to the deal, a session key for each dealer, application notes
-    round 1  deal       Feldman commitments, sealed shares; but for a reshare proofs of possession and entropy
-    round 2  prepared   the pending share is stored: signature over the statement; or a complaint
-    round 3  activated  signature over the statement and all prepared signatures; all 2n are the certificate
+    round 1  deal       Feldman commitments, encrypted shares; proofs of possession and entropy (no reshare)
+    round 2  prepared   a signature over the statement once the pending share is stored, or a complaint
+    round 3  activated  a signature over the statement and all prepared signatures
 
-In KeyGen everybody deals and receives. In a reshare t holders of the source set deal, in an import who has
-the key; the new holders receive, and everybody checks and signs. mpc.dealing_rules has all that differs.
-Every body is broadcast, sealed shares too, and starts with the hash of all bodies before it: two participants
-who were shown different messages cannot both go on, and a complaint can be judged by anyone. Security is with
-abort against any number of corrupted participants below t, of the source set and of the new one, together
-with the network (docs/security.md).
+The 2n signatures of rounds 2 and 3 form the certificate. In a KeyGen, every participant deals and receives.
+In a reshare, t holders of the source set deal; in an import, the owner of the key deals. In both cases the
+new holders receive, and every participant verifies and signs. `mpc.dealing_rules` holds all differences
+between the three protocols.
 
-A machine draws randomness once, when it starts. All its secrets follow from two seeds, what it
-was given to deal, and the transcript, so that a step that is run again after a restart gives the same bytes
-(R23) and a nonce can never serve two different challenges. Seed and share are dropped with the deal, the seed
-of the session keys when the shares are open.
+Every message body is broadcast, including the encrypted shares, and starts with the hash of all earlier
+bodies. So two participants who were shown different messages cannot both continue, and anyone can adjudicate
+a complaint. The protocol is secure with abort against an adversary who controls the network and fewer than t
+participants, both of the source set and of the new set (docs/security.md).
+
+A machine draws randomness only once, when it starts. All of its secrets are derived from two seeds, the
+constants that it was given to deal, and the transcript. So a step that is repeated after a restart produces
+the same bytes (R23), and a nonce can never answer two different challenges. The dealing seed and the dealt
+share are dropped once the deal is made. The seed of the session keys is dropped once the shares are
+decrypted.
 """
 
 import secrets
@@ -105,10 +110,10 @@ _STATE_VERSION = 1
 
 
 class _Secrets(NamedTuple):
-    """What the machine must still keep.
+    """The secrets that the machine still needs for later rounds.
 
-    Seeds: 32 bytes or empty; constants: see mpc.dealing_rules.given_constants; own_shares: its
-    own deal's shares for itself.
+    Each seed has 32 bytes or is empty. `constants` comes from `mpc.dealing_rules.given_constants`.
+    `own_shares` are the shares that this participant dealt to itself.
     """
 
     dealing_seed: bytes = b""
@@ -119,7 +124,10 @@ class _Secrets(NamedTuple):
 
 @dataclass
 class Dealing:
-    """One participant's run. Make one with `start` or `from_bytes`; see mpc.protocol.Machine."""
+    """One participant's state machine for a dealing (see `mpc.protocol.Machine`).
+
+    Create it with `start` or `from_bytes`.
+    """
 
     context: SessionContext
     index: int
@@ -127,7 +135,7 @@ class Dealing:
     _rules: Rules = field(repr=False)
     _sign: Sign = field(repr=False)
     _transcript: bytes = field(repr=False)
-    # Bodies by round and index. The current round holds the own body only.
+    # The message bodies by round and sender index. The current round holds only this participant's body.
     _bodies: tuple[Mapping[int, bytes], ...] = field(repr=False)
     _secrets: _Secrets = field(repr=False)
     _statement: Statement | None = field(repr=False, default=None)
@@ -145,13 +153,14 @@ class Dealing:
         random: Callable[[int], bytes] = secrets.token_bytes,
         notes: bytes = b"",
     ) -> "tuple[Dealing, Step]":
-        """Begin a run as participant `index`.
+        """Start a dealing as participant `index`, and return the machine and the step with its hello.
 
-        sign: Ed25519 with the key that the roster has for `index`; source: see mpc.dealing_rules.Source;
-        share: a reshare dealer's share of the source set; imported: an import dealer's root private keys, one
-        scalar for each curve; random: n -> n bytes from a CSPRNG; notes: at most 64 KiB, shown to the
-        application of every participant. Raises InvalidParameters; InvalidCertificate if the share is not its
-        statement's.
+        `sign` makes Ed25519 signatures with the key that the roster lists for `index`. `source` is described
+        at `mpc.dealing_rules.Source`. A reshare dealer passes its `share` of the source set. An import dealer
+        passes its root private keys as `imported`, one scalar for each curve. `random(n)` returns n bytes
+        from a CSPRNG. `notes` has at most 64 KiB and is shown to the application of every participant.
+
+        Raises `InvalidParameters`, or `InvalidCertificate` if `share` does not match its statement.
         """
         rules = rules_of(context, source)
         if type(index) is not int or index not in context.indices:
@@ -162,7 +171,7 @@ class Dealing:
         dealing_seed, receiving_seed, nonce = random(SEED_SIZE), random(SEED_SIZE), random(SEED_SIZE)
         if not len(dealing_seed) == len(receiving_seed) == len(nonce) == SEED_SIZE:
             raise InvalidParameters("random", "returned the wrong number of bytes")
-        kept = _Secrets(
+        secret_state = _Secrets(
             dealing_seed if index in context.dealer_indices else b"",
             receiving_seed if index in context.receiver_indices else b"",
             constants,
@@ -171,25 +180,30 @@ class Dealing:
         hello = Hello(
             echo=session_id,
             nonce=nonce,
-            commitment=_promise(context, rules, session_id, index, kept) if kept.dealing_seed else b"",
-            session_keys=_session_keys(context, index, kept.receiving_seed) if kept.receiving_seed else (),
+            commitment=_promise(context, rules, session_id, index, secret_state)
+            if secret_state.dealing_seed
+            else b"",
+            session_keys=_session_keys(context, index, secret_state.receiving_seed)
+            if secret_state.receiving_seed
+            else (),
             notes=notes,
-            pair_setup=hello_slot(context, pair_seed(kept.receiving_seed)),
+            pair_setup=hello_slot(context, pair_seed(secret_state.receiving_seed)),
         )
         body = hello.encode()
-        machine = cls(context, index, ROUND_HELLO, rules, sign, session_id, ({index: body},), kept)
+        machine = cls(context, index, ROUND_HELLO, rules, sign, session_id, ({index: body},), secret_state)
         return machine, Step(outgoing=(Outgoing(ROUND_HELLO, BROADCAST, body),))
 
     @property
     def finished(self) -> bool:
-        """True once a Step carried the certificate."""
+        """Return whether a step has delivered the certificate."""
         return self.round == FINISHED
 
     @property
     def notes(self) -> Mapping[int, bytes]:
-        """Each participant's notes by index; empty until round 0 has been received.
+        """Return each participant's notes by index. The result is empty until round 0 has been received.
 
-        The runner examines them before it sends what `receive` returned for round 0 (R13, R26).
+        The caller must check the notes before it sends the step that `receive` returned for round 0 (R13,
+        R26).
         """
         if self.round == ROUND_HELLO:
             return {}
@@ -197,33 +211,37 @@ class Dealing:
 
     @property
     def prepared_signatures(self) -> tuple[bytes, ...]:
-        """All n prepared signatures, by index, once round 2 has been received; empty before."""
+        """Return all n prepared signatures in index order. Empty until round 2 has been received."""
         if self.round <= ROUND_PREPARED:
             return ()
-        answers = (parse_prepared(self.context, *item) for item in self._bodies[ROUND_PREPARED].items())
-        return tuple(answer.signature for answer in answers if isinstance(answer, Prepared))
+        messages = (parse_prepared(self.context, *item) for item in self._bodies[ROUND_PREPARED].items())
+        return tuple(message.signature for message in messages if isinstance(message, Prepared))
 
     def receive(self, bodies: Mapping[int, bytes]) -> Step:
-        """Take all others' bodies of `round` and advance one round; see mpc.protocol.Machine.
+        """Process the other participants' bodies for `round` and advance one round.
 
-        A bad share for this participant does not raise: the Step carries the complaint, and round 2 ends the
-        run with blame. Raises ProtocolAbort, WrongState, InvalidParameters; nothing has changed then.
+        An invalid share for this participant raises no exception. Instead the returned step carries a
+        complaint, and round 2 ends the run with blame. Raises `ProtocolAbort`, `WrongState` or
+        `InvalidParameters`, in which case the state is unchanged. See also `mpc.protocol.Machine`.
         """
         if self.finished:
             raise WrongState("the run is finished")
         if set(bodies) != set(self.context.others(self.index)):
             raise InvalidParameters("bodies", "must be those of all other participants")
-        everyones = dict(sorted({**bodies, **self._bodies[self.round]}.items()))
+        all_bodies = dict(sorted({**bodies, **self._bodies[self.round]}.items()))
         handlers = (
             self._receive_hellos,
             self._receive_deals,
             self._receive_prepared,
             self._receive_activated,
         )
-        return handlers[self.round](everyones)
+        return handlers[self.round](all_bodies)
 
     def to_bytes(self) -> bytes:
-        """The whole state, secrets included: the caller encrypts it. Raises WrongState once finished."""
+        """Serialize the whole state, including secrets, which the caller must encrypt.
+
+        Raises `WrongState` if the run has finished.
+        """
         if self.finished:
             raise WrongState("a finished run has no state to keep")
         writer = Writer().u8(_STATE_VERSION).fixed(self.context.session_id(), HASH_SIZE).u16(self.index)
@@ -231,10 +249,10 @@ class Dealing:
         for bodies in self._bodies:
             for index in sorted(bodies):
                 writer.variable(bodies[index], MAX_BODY, "body")
-        kept = self._secrets
-        for seed in (kept.dealing_seed, kept.receiving_seed):
+        secret_state = self._secrets
+        for seed in (secret_state.dealing_seed, secret_state.receiving_seed):
             writer.variable(seed, SEED_SIZE, "seed")
-        for scalars in (kept.constants, kept.own_shares):
+        for scalars in (secret_state.constants, secret_state.own_shares):
             writer.u8(len(scalars)).vector(scalars, len(scalars), SCALAR_SIZE)
         statement = self._statement.encode() if self._statement else b""
         return writer.variable(statement, MAX_STATEMENT_BYTES, "statement").done()
@@ -243,10 +261,9 @@ class Dealing:
     def from_bytes(
         cls, context: SessionContext, data: bytes, sign: Sign, *, source: Source = None
     ) -> "Dealing":
-        """Resume from `to_bytes`.
+        """Restore a machine from the result of `to_bytes`. `source` is the same as for `start`.
 
-        source: as for `start`. Raises WrongState if the state belongs to another session, EncodingError,
-        InvalidParameters.
+        Raises `WrongState` if the state belongs to another session, `EncodingError` or `InvalidParameters`.
         """
         rules = rules_of(context, source)
 
@@ -259,13 +276,14 @@ class Dealing:
             if index not in context.indices or number >= FINISHED:
                 raise EncodingError("state", "index or round out of range")
             rounds: list[Mapping[int, bytes]] = [
-                {each: reader.variable(MAX_BODY, "body") for each in context.indices} for _ in range(number)
+                {sender: reader.variable(MAX_BODY, "body") for sender in context.indices}
+                for _ in range(number)
             ]
             transcript = context.session_id()
             for past, bodies in enumerate(rounds):
                 transcript = next_transcript(context, transcript, past, bodies)
             rounds.append({index: reader.variable(MAX_BODY, "body")})
-            kept = _Secrets(
+            secret_state = _Secrets(
                 reader.variable(SEED_SIZE, "dealing_seed"),
                 reader.variable(SEED_SIZE, "receiving_seed"),
                 reader.vector(reader.u8("constants"), SCALAR_SIZE, "constants"),
@@ -273,7 +291,9 @@ class Dealing:
             )
             encoded = reader.variable(MAX_STATEMENT_BYTES, "statement")
             statement = Statement.parse(encoded) if encoded else None
-            return cls(context, index, number, rules, sign, transcript, tuple(rounds), kept, statement)
+            return cls(
+                context, index, number, rules, sign, transcript, tuple(rounds), secret_state, statement
+            )
 
         limit = (ROUND_ACTIVATED * context.size + 1) * (MAX_BODY + 4) + MAX_STATEMENT_BYTES + 1024
         return parse_record(data, limit, read)
@@ -281,39 +301,45 @@ class Dealing:
     # ------------------------------------------------------------------------------------ rounds, in order
 
     def _receive_hellos(self, bodies: Mapping[int, bytes]) -> Step:
-        context, own = self.context, self.index
+        """Process round 0 and broadcast this participant's deal."""
+        context, own_index = self.context, self.index
         hellos = {index: parse_hello(context, index, body) for index, body in bodies.items()}
         for index, hello in hellos.items():
             check_echo(index, hello.echo, self._transcript)
         ssid = next_transcript(context, self._transcript, ROUND_HELLO, bodies)
-        pair_setup = deal_slot(context, ssid, own, pair_seed(self._secrets.receiving_seed))
-        if own not in context.dealer_indices:
+        pair_setup = deal_slot(context, ssid, own_index, pair_seed(self._secrets.receiving_seed))
+        if own_index not in context.dealer_indices:
             return self._advance(bodies, ssid, Deal(ssid, pair_setup).encode(), self._secrets)
 
         rules, seed = self._rules, self._secrets.dealing_seed
         coefficients = draw_coefficients(context, seed, self._secrets.constants)
         curves = []
-        for name, each in zip(context.curves, coefficients, strict=True):
+        for name, polynomial in zip(context.curves, coefficients, strict=True):
             curve = curve_named(name)
-            commitment = commit(curve, each)
-            curves.append(CurveDeal(commitment, rules.proof(seed, ssid, own, curve, each[0], commitment[0])))
+            commitment = commit(curve, polynomial)
+            curves.append(
+                CurveDeal(commitment, rules.proof(seed, ssid, own_index, curve, polynomial[0], commitment[0]))
+            )
         sealed = []
-        for recipient in context.other_receivers(own):
+        for recipient in context.other_receivers(own_index):
             shares = b"".join(evaluate_all(context, coefficients, recipient))
-            key = session_key_for(context, hellos[recipient], recipient, own)
+            key = session_key_for(context, hellos[recipient], recipient, own_index)
             ephemeral = ephemeral_key(seed, ssid, recipient)
             try:
-                sealed.append(seal(shares, key, sealing_context(ssid, own, recipient), ephemeral))
+                sealed.append(seal(shares, key, sealing_context(ssid, own_index, recipient), ephemeral))
             except InvalidPoint:
                 raise FaultyParticipant(
                     recipient, "weak_session_key", "an X25519 key of small order"
                 ) from None
         deal = Deal(ssid, pair_setup, rules.entropy(seed), salt(seed), tuple(curves), tuple(sealed))
-        own_shares = evaluate_all(context, coefficients, own) if own in context.receiver_indices else ()
-        kept = _Secrets(receiving_seed=self._secrets.receiving_seed, own_shares=own_shares)
-        return self._advance(bodies, ssid, deal.encode(), kept)
+        own_shares = (
+            evaluate_all(context, coefficients, own_index) if own_index in context.receiver_indices else ()
+        )
+        secret_state = _Secrets(receiving_seed=self._secrets.receiving_seed, own_shares=own_shares)
+        return self._advance(bodies, ssid, deal.encode(), secret_state)
 
     def _receive_deals(self, bodies: Mapping[int, bytes]) -> Step:
+        """Verify the deals of round 1, decrypt the own shares, and broadcast `prepared` or a complaint."""
         context, ssid = self.context, self._transcript
         deals = {index: parse_deal(context, index, body) for index, body in bodies.items()}
         for index, deal in deals.items():
@@ -338,7 +364,8 @@ class Dealing:
                     return self._complain(bodies, transcript, dealer)
             share = self._combine(statement, received)
             if share is None:
-                # The sum was checked first because it is one check; only now each dealer is (tests 23, 25).
+                # The sum is checked first, because that takes a single check. Each dealer's share is checked
+                # only if the sum is wrong (tests 23, 25).
                 for dealer, shares in received.items():
                     if not shares_fit(context, deals[dealer], self.index, shares):
                         return self._complain(bodies, transcript, dealer)
@@ -350,25 +377,29 @@ class Dealing:
         return self._advance(bodies, transcript, body, _Secrets(), statement, share, pairs)
 
     def _receive_prepared(self, bodies: Mapping[int, bytes]) -> Step:
+        """Adjudicate complaints or verify the signatures of round 2, and broadcast `activated`."""
         context = self.context
-        answers = {index: parse_prepared(context, index, body) for index, body in bodies.items()}
-        check_answers(context, self._transcript, self._bodies[ROUND_HELLO], self._bodies[ROUND_DEAL], answers)
+        messages = {index: parse_prepared(context, index, body) for index, body in bodies.items()}
+        check_answers(
+            context, self._transcript, self._bodies[ROUND_HELLO], self._bodies[ROUND_DEAL], messages
+        )
         if self._statement is None:
             raise WrongState("the own complaint is missing")
-        prepared = check_prepared(context, self._statement, answers)
+        prepared = check_prepared(context, self._statement, messages)
         transcript = next_transcript(context, self._transcript, ROUND_PREPARED, bodies)
         signature = self._signature(activated_message(self._statement, prepared))
         body = Activated(transcript, signature).encode()
         return self._advance(bodies, transcript, body, _Secrets(), self._statement)
 
     def _receive_activated(self, bodies: Mapping[int, bytes]) -> Step:
+        """Verify the signatures of round 3 and return the final certificate."""
         context = self.context
         if self._statement is None:
             raise WrongState("the statement is missing")
-        answers = {index: parse_activated(context, index, body) for index, body in bodies.items()}
+        messages = {index: parse_activated(context, index, body) for index, body in bodies.items()}
         prepared = self.prepared_signatures
-        check_activated(context, self._transcript, self._statement, prepared, answers)
-        activated = tuple(answer.signature for answer in answers.values())
+        check_activated(context, self._transcript, self._statement, prepared, messages)
+        activated = tuple(message.signature for message in messages.values())
         self.round = FINISHED
         return Step(certificate=Certificate(self._statement, prepared, activated))
 
@@ -380,12 +411,12 @@ class Dealing:
         }
 
     def _combine(self, statement: Statement, received: Mapping[int, tuple[bytes, ...]]) -> KeyShare | None:
-        """The share that all dealers' shares make, None if it is not the statement's."""
+        """Combine the dealers' shares into a key share. Return None if it does not match the statement."""
         shares = {self.index: self._secrets.own_shares, **received} if self._secrets.own_shares else received
         try:
             combined = tuple(
                 self._rules.combine_shares(
-                    curve_named(name), {dealer: each[at] for dealer, each in shares.items()}
+                    curve_named(name), {dealer: dealer_shares[at] for dealer, dealer_shares in shares.items()}
                 )
                 for at, name in enumerate(self.context.curves)
             )
@@ -396,12 +427,14 @@ class Dealing:
         return share
 
     def _complain(self, bodies: Mapping[int, bytes], transcript: bytes, dealer: int) -> Step:
-        # R22: reveals the key for this dealer's message and no other.
+        """Broadcast a complaint about the share from `dealer`."""
+        # The revealed key decrypts this dealer's message and no other (R22).
         key = session_key(self._secrets.receiving_seed, dealer)
         body = Complaint(transcript, dealer, key).encode()
         return self._advance(bodies, transcript, body, _Secrets())
 
     def _signature(self, message: bytes) -> bytes:
+        """Sign `message` with the identity key, and check the signature against the roster's key."""
         signature = self._sign(message)
         if not is_signed(self.context.verify_key(self.index), message, signature):
             raise InvalidParameters(
@@ -414,27 +447,32 @@ class Dealing:
         bodies: Mapping[int, bytes],
         transcript: bytes,
         body: bytes,
-        kept: _Secrets,
+        secret_state: _Secrets,
         statement: Statement | None = None,
         pending: KeyShare | None = None,
         pairs: PendingPairs | None = None,
     ) -> Step:
+        """Record the round's `bodies`, enter the next round, and return the step that broadcasts `body`."""
         self._transcript = transcript
         self._bodies = (*self._bodies[:-1], bodies, {self.index: body})
-        self._secrets, self._statement = kept, statement
+        self._secrets, self._statement = secret_state, statement
         self.round += 1
         return Step(outgoing=(Outgoing(self.round, BROADCAST, body),), pending=pending, pairs=pairs)
 
 
-def _promise(context: SessionContext, rules: Rules, session_id: bytes, index: int, kept: _Secrets) -> bytes:
-    """The commitment of round 0 to the deal of round 1."""
-    seed = kept.dealing_seed
-    coefficients = draw_coefficients(context, seed, kept.constants)
+def _promise(
+    context: SessionContext, rules: Rules, session_id: bytes, index: int, secret_state: _Secrets
+) -> bytes:
+    """Return the round 0 commitment to the deal that this participant reveals in round 1."""
+    seed = secret_state.dealing_seed
+    coefficients = draw_coefficients(context, seed, secret_state.constants)
     commitments = [
-        commit(curve_named(name), each) for name, each in zip(context.curves, coefficients, strict=True)
+        commit(curve_named(name), polynomial)
+        for name, polynomial in zip(context.curves, coefficients, strict=True)
     ]
     return deal_commitment(session_id, index, commitments, rules.entropy(seed), salt(seed))
 
 
 def _session_keys(context: SessionContext, index: int, receiving_seed: bytes) -> tuple[bytes, ...]:
+    """Return this receiver's X25519 public keys, one for each other dealer."""
     return tuple(public_key(session_key(receiving_seed, dealer)) for dealer in context.other_dealers(index))

@@ -1,8 +1,8 @@
-"""Everything about a run that can be checked from its broadcast bodies alone.
+"""The checks of a dealing that need only its broadcast messages, including the assignment of blame.
 
-Participants run these checks on what they receive; the coordinator runs `find_culprit` on its mailbox to
-choose whom a retry leaves out (R21). All of them are functions of public data and reach the same answer
-everywhere.
+Participants run these checks on the messages that they receive. The coordinator runs `find_culprit` on its
+mailbox to choose which participant a retry leaves out (R21). All checks are functions of public data, so they
+give the same result everywhere.
 """
 
 from collections.abc import Mapping, Sequence
@@ -54,16 +54,19 @@ Bodies = Mapping[int, bytes]
 
 
 def next_transcript(context: SessionContext, transcript: bytes, number: int, bodies: Bodies) -> bytes:
-    """T_(r+1) from T_r and the n bodies of round r in index order.
+    """Return the transcript hash T_(r+1), from T_r and the n bodies of round r in index order.
 
-    T_1 is the ssid, for it covers the nonce of every participant (R20).
+    T_1 serves as the sub-session id (ssid), because it covers the nonce of every participant (R20).
     """
     ordered = (bodies[index] for index in context.indices)
     return tagged_hash("quorate/transcript/v1", transcript, bytes([number]), *ordered)
 
 
 def check_echo(sender: int, echo: bytes, transcript: bytes) -> None:
-    """Raises FaultyParticipantOrCoordinator: one of them showed two people two things (test 13)."""
+    """Check that the transcript hash which `sender` echoes is the expected one (test 13).
+
+    Raises `FaultyParticipantOrCoordinator`, because one of the two must have equivocated.
+    """
     if echo != transcript:
         raise FaultyParticipantOrCoordinator(sender, ECHO_MISMATCH, "has seen another transcript")
 
@@ -71,7 +74,10 @@ def check_echo(sender: int, echo: bytes, transcript: bytes) -> None:
 def deal_commitment(
     session_id: bytes, index: int, commitments: Sequence[Sequence[Point]], entropy: bytes, salt: bytes
 ) -> bytes:
-    """What round 0 commits to, 32 bytes: nobody chooses its part of the key after seeing the others'."""
+    """Return the 32-byte hash commitment to a deal, which a dealer publishes in round 0.
+
+    It prevents a dealer from choosing its contribution to the key after seeing the others.
+    """
     fields = [b"".join(point.encoded for point in commitment) for commitment in commitments]
     return tagged_hash(
         "quorate/deal-commitment/v1", session_id, index.to_bytes(2, "big"), entropy, salt, *fields
@@ -85,10 +91,10 @@ def check_deals(
     hellos: Mapping[int, Hello],
     deals: Mapping[int, Deal],
 ) -> None:
-    """Do these dealers open their commitments, and may they deal what they deal? Raises FaultyParticipant."""
+    """Check that each deal opens its round 0 commitment and obeys `rules`. Raises `FaultyParticipant`."""
     session_id = context.session_id()
     for index, deal in deals.items():
-        commitments = [each.commitment for each in deal.curves]
+        commitments = [curve_deal.commitment for curve_deal in deal.curves]
         opened = deal_commitment(session_id, index, commitments, deal.entropy, deal.salt)
         if opened != hellos[index].commitment:
             raise FaultyParticipant(index, "commitment_opening", "the deal is not what round 0 committed to")
@@ -96,10 +102,10 @@ def check_deals(
 
 
 def check_distinct(context: SessionContext, deals: Mapping[int, Deal]) -> None:
-    """Raises FaultyParticipant if two dealers of a KeyGen have the same constant term (test 21).
+    """Raise `FaultyParticipant` if two dealers of a KeyGen have the same constant term (test 21).
 
-    Both proved possession, so both know the other's secret; the later index is named. Elsewhere the constants
-    are certified shares, and what they are is nobody's choice.
+    Both have proved possession, so each knows the other's secret; the higher index is blamed. In a reshare
+    the constant terms are certified shares, which the dealers cannot choose.
     """
     if context.protocol != KEYGEN:
         return
@@ -117,9 +123,9 @@ def check_distinct(context: SessionContext, deals: Mapping[int, Deal]) -> None:
 def derive_statement(
     context: SessionContext, rules: Rules, ssid: bytes, bodies: Mapping[int, Deal]
 ) -> Statement:
-    """The public result of everybody's checked round 1.
+    """Compute the statement from all participants' verified round 1 messages.
 
-    Raises UnknownFault where it is unusable (tests 28, 29, 35, 45).
+    Raises `UnknownFault` if the result is unusable (tests 28, 29, 35, 45).
     """
     deals = {index: bodies[index] for index in context.dealer_indices}
     curves = tuple(
@@ -134,13 +140,15 @@ def derive_statement(
 def _curve_result(
     context: SessionContext, rules: Rules, ssid: bytes, curve: Curve, at: int, deals: Mapping[int, Deal]
 ) -> CurveResult:
+    """Combine the dealers' commitments on one curve into root key, public shares and chain code."""
     try:
         total = [
             rules.combine_points(curve, {i: deal.curves[at].commitment[k] for i, deal in deals.items()})
             for k in range(context.threshold)
         ]
     except PointAtInfinity:
-        # A neutral constant term is no key; a neutral leading one lowers the threshold (tests 28, 29).
+        # The identity is not a key as constant term, and lowers the threshold as leading coefficient (tests
+        # 28, 29).
         raise UnknownFault("degenerate_sum", f"{curve.name}: a coefficient of the sum is neutral") from None
     chain_code = rules.chain_code(curve, total[0], ssid, deals)
     try:
@@ -151,7 +159,7 @@ def _curve_result(
 
 
 def sealing_context(ssid: bytes, dealer: int, recipient: int) -> bytes:
-    """What a sealed share is bound to: session, dealer and recipient."""
+    """Return the associated data that binds an encrypted share to its session, dealer and recipient."""
     return encode_fields(
         "quorate/sealed-share/v1", ssid, dealer.to_bytes(2, "big"), recipient.to_bytes(2, "big")
     )
@@ -160,13 +168,13 @@ def sealing_context(ssid: bytes, dealer: int, recipient: int) -> bytes:
 def open_shares(
     context: SessionContext, ssid: bytes, dealer: int, recipient: int, deal: Deal, private_key: bytes
 ) -> tuple[bytes, ...]:
-    """The shares that `dealer` sealed for `recipient`, one scalar a curve.
+    """Decrypt the shares that `dealer` encrypted for `recipient`, one scalar for each curve.
 
-    Raises DecryptionFailed, InvalidScalar.
+    Raises `DecryptionFailed` or `InvalidScalar`.
     """
     sealed = sealed_share_for(context, deal, dealer, recipient)
     plaintext = unseal(sealed, private_key, sealing_context(ssid, dealer, recipient))
-    # Zero, the order and anything above it are refused here (test 25).
+    # This rejects zero and every value that is not below the group order (test 25).
     return tuple(
         curve_named(name).parse_scalar(plaintext[at * SCALAR_SIZE : (at + 1) * SCALAR_SIZE])
         for at, name in enumerate(context.curves)
@@ -174,11 +182,11 @@ def open_shares(
 
 
 def shares_fit(context: SessionContext, deal: Deal, recipient: int, shares: Sequence[bytes]) -> bool:
-    """Are these the values at `recipient` of the polynomials that the deal commits to (Feldman's check)?"""
-    for name, each, share in zip(context.curves, deal.curves, shares, strict=True):
+    """Return whether `shares` are the committed polynomials' values at `recipient` (Feldman's check)."""
+    for name, curve_deal, share in zip(context.curves, deal.curves, shares, strict=True):
         curve = curve_named(name)
         try:
-            expected = evaluate_commitment(curve, each.commitment, recipient)
+            expected = evaluate_commitment(curve, curve_deal.commitment, recipient)
         except PointAtInfinity:
             return False
         if curve.base_multiply(share) != expected:
@@ -189,9 +197,10 @@ def shares_fit(context: SessionContext, deal: Deal, recipient: int, shares: Sequ
 def adjudicate(
     context: SessionContext, round0: Bodies, round1: Bodies, accuser: int, accused: int, revealed_key: bytes
 ) -> int:
-    """Who lied: the index of `accused` if its sealed share is bad, else of `accuser` (R22, tests 23, 24).
+    """Return the index of the guilty party in a complaint (R22, tests 23, 24).
 
-    round0, round1: the bodies of all n participants. Raises ProtocolAbort if those bodies are not messages.
+    The result is `accused` if its encrypted share is invalid, and `accuser` otherwise. `round0` and `round1`
+    hold the bodies of all n participants. Raises `ProtocolAbort` if those bodies are malformed.
     """
     ssid = next_transcript(context, context.session_id(), ROUND_HELLO, round0)
     hello = parse_hello(context, accuser, round0[accuser])
@@ -208,7 +217,7 @@ def adjudicate(
 def judge_complaint(
     context: SessionContext, round0: Bodies, round1: Bodies, accuser: int, complaint: Complaint
 ) -> FaultyParticipant:
-    """The error that a complaint ends the run with."""
+    """Adjudicate a complaint and return the exception that blames the dealer or the accuser."""
     guilty = adjudicate(context, round0, round1, accuser, complaint.accused, complaint.revealed_key)
     if guilty == accuser:
         return FaultyParticipant(accuser, "false_complaint", f"the share from {complaint.accused} is good")
@@ -218,11 +227,14 @@ def judge_complaint(
 def find_culprit(
     context: SessionContext, rounds: Mapping[int, Bodies], source: Source = None
 ) -> FaultyParticipant | None:
-    """Replay all public checks on a possibly incomplete transcript: round -> index -> body; None if all hold.
+    """Replay all public checks on a possibly incomplete transcript, and return the first provable fault.
 
-    For the keeper of the mailbox, who knows what it showed to whom: here a wrong echo does blame its sender.
-    Bodies of a round are examined only when all earlier rounds are complete. source: as for Dealing.start.
-    Raises InvalidParameters if the context's protocol has no such source.
+    The result is None if no participant can be blamed. `rounds` maps each round to the bodies by sender
+    index. A round is examined only if all earlier rounds are complete. `source` is the same as for
+    `Dealing.start`.
+
+    This function is for the owner of the mailbox, who knows that it showed everyone the same messages. So a
+    wrong echo does blame its sender here. Raises `InvalidParameters` if `source` does not fit the protocol.
     """
     rules = rules_of(context, source)
     try:
@@ -240,9 +252,9 @@ def find_culprit(
 def certificate_of(
     context: SessionContext, rounds: Mapping[int, Bodies], source: Source = None
 ) -> Certificate | None:
-    """The final certificate (R25) that a complete and faultless transcript amounts to, else None.
+    """Return the final certificate (R25) of a complete and valid transcript, or None for any other.
 
-    source: as for Dealing.start. Raises InvalidParameters if the context's protocol has no such source.
+    `source` is the same as for `Dealing.start`. Raises `InvalidParameters` if it does not fit the protocol.
     """
     rules = rules_of(context, source)
     try:
@@ -252,11 +264,12 @@ def certificate_of(
 
 
 def _replay(context: SessionContext, rules: Rules, rounds: Mapping[int, Bodies]) -> Certificate | None:
-    given = [dict(sorted(rounds.get(number, {}).items())) for number in range(ROUND_ACTIVATED + 1)]
+    """Run each round's checks in order. Return the certificate, or None if a round is incomplete."""
+    by_round = [dict(sorted(rounds.get(number, {}).items())) for number in range(ROUND_ACTIVATED + 1)]
     everyone = set(context.indices)
 
     transcript = context.session_id()
-    hellos = {index: parse_hello(context, index, body) for index, body in given[ROUND_HELLO].items()}
+    hellos = {index: parse_hello(context, index, body) for index, body in by_round[ROUND_HELLO].items()}
     for index, hello in hellos.items():
         check_echo(index, hello.echo, transcript)
         if not all(is_usable(key) for key in hello.session_keys):
@@ -264,8 +277,8 @@ def _replay(context: SessionContext, rules: Rules, rounds: Mapping[int, Bodies])
     if set(hellos) != everyone:
         return None
 
-    ssid = transcript = next_transcript(context, transcript, ROUND_HELLO, given[ROUND_HELLO])
-    deals = {index: parse_deal(context, index, body) for index, body in given[ROUND_DEAL].items()}
+    ssid = transcript = next_transcript(context, transcript, ROUND_HELLO, by_round[ROUND_HELLO])
+    deals = {index: parse_deal(context, index, body) for index, body in by_round[ROUND_DEAL].items()}
     for index, deal in deals.items():
         check_echo(index, deal.echo, transcript)
     dealt = {index: deals[index] for index in context.dealer_indices if index in deals}
@@ -275,23 +288,32 @@ def _replay(context: SessionContext, rules: Rules, rounds: Mapping[int, Bodies])
         return None
     statement = derive_statement(context, rules, ssid, deals)
 
-    transcript = next_transcript(context, transcript, ROUND_DEAL, given[ROUND_DEAL])
-    answers = {index: parse_prepared(context, index, body) for index, body in given[ROUND_PREPARED].items()}
-    check_answers(context, transcript, given[ROUND_HELLO], given[ROUND_DEAL], answers)
-    prepared = check_prepared(context, statement, answers)
-    if set(answers) != everyone:
+    transcript = next_transcript(context, transcript, ROUND_DEAL, by_round[ROUND_DEAL])
+    prepared_messages = {
+        index: parse_prepared(context, index, body) for index, body in by_round[ROUND_PREPARED].items()
+    }
+    check_answers(context, transcript, by_round[ROUND_HELLO], by_round[ROUND_DEAL], prepared_messages)
+    prepared = check_prepared(context, statement, prepared_messages)
+    if set(prepared_messages) != everyone:
         return None
 
-    transcript = next_transcript(context, transcript, ROUND_PREPARED, given[ROUND_PREPARED])
-    last = {index: parse_activated(context, index, body) for index, body in given[ROUND_ACTIVATED].items()}
-    check_activated(context, transcript, statement, prepared, last)
-    if set(last) != everyone:
+    transcript = next_transcript(context, transcript, ROUND_PREPARED, by_round[ROUND_PREPARED])
+    activated_messages = {
+        index: parse_activated(context, index, body) for index, body in by_round[ROUND_ACTIVATED].items()
+    }
+    check_activated(context, transcript, statement, prepared, activated_messages)
+    if set(activated_messages) != everyone:
         return None
-    return Certificate(statement, prepared, tuple(answer.signature for answer in last.values()))
+    return Certificate(
+        statement, prepared, tuple(message.signature for message in activated_messages.values())
+    )
 
 
 def _check_pair_setup(context: SessionContext, rounds: Mapping[int, Bodies]) -> None:
-    """Raises MalformedMessage. A receiver examines only what is for itself: all are many points."""
+    """Validate all base OT points in the transcript. Raises `MalformedMessage`.
+
+    During the run, each receiver validates only the points that are meant for it, because there are many.
+    """
     for index, body in rounds.get(ROUND_HELLO, {}).items():
         check_points(index, parse_hello(context, index, body).pair_setup)
     for index, body in rounds.get(ROUND_DEAL, {}).items():
@@ -305,26 +327,26 @@ def check_answers(
     round1: Bodies,
     answers: Mapping[int, Prepared | Complaint],
 ) -> None:
-    """Check the echoes of round 2 and judge its complaints. Raises ProtocolAbort."""
-    for index, answer in answers.items():
-        check_echo(index, answer.echo, transcript)
-    for index, answer in answers.items():
-        if isinstance(answer, Complaint):
-            raise judge_complaint(context, round0, round1, index, answer)
+    """Check the echoes of round 2 and adjudicate its complaints. Raises `ProtocolAbort`."""
+    for index, message in answers.items():
+        check_echo(index, message.echo, transcript)
+    for index, message in answers.items():
+        if isinstance(message, Complaint):
+            raise judge_complaint(context, round0, round1, index, message)
 
 
 def check_prepared(
     context: SessionContext, statement: Statement, answers: Mapping[int, Prepared | Complaint]
 ) -> tuple[bytes, ...]:
-    """The prepared signatures in the order of `answers`. Raises FaultyParticipant."""
+    """Verify and return the prepared signatures, in the order of `answers`. Raises `FaultyParticipant`."""
     message = prepared_message(statement)
     signatures = []
-    for index, answer in answers.items():
-        if not isinstance(answer, Prepared) or not is_signed(
-            context.verify_key(index), message, answer.signature
+    for index, received in answers.items():
+        if not isinstance(received, Prepared) or not is_signed(
+            context.verify_key(index), message, received.signature
         ):
             raise FaultyParticipant(index, "prepared_signature", "is not valid for this transcript")
-        signatures.append(answer.signature)
+        signatures.append(received.signature)
     return tuple(signatures)
 
 
@@ -335,9 +357,9 @@ def check_activated(
     prepared: Sequence[bytes],
     answers: Mapping[int, Activated],
 ) -> None:
-    """Check the echoes and signatures of round 3. Raises ProtocolAbort."""
+    """Check the echoes and signatures of round 3. Raises `ProtocolAbort`."""
     message = activated_message(statement, prepared)
-    for index, answer in answers.items():
-        check_echo(index, answer.echo, transcript)
-        if not is_signed(context.verify_key(index), message, answer.signature):
+    for index, received in answers.items():
+        check_echo(index, received.echo, transcript)
+        if not is_signed(context.verify_key(index), message, received.signature):
             raise FaultyParticipant(index, "activated_signature", "is not valid for this transcript")

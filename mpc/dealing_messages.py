@@ -1,10 +1,10 @@
-"""The four broadcast bodies of a dealing: what they hold and how they are read.
+"""The broadcast messages of a dealing's four rounds, with their encoding and parsing.
 
-Each begins with the echo T_r of all rounds before it (R22, test 13). The form of a body follows from context
-and sender: who does not deal commits to nothing, who does not receive has no session keys, and a constant
-that a certificate pins needs neither proof nor entropy. Parsing checks form and sizes only; what the values
-must satisfy is in dealing_checks.py. All parsers raise MalformedMessage, except that a commitment of the
-wrong length has a code of its own, being the known attack on the threshold.
+Each message begins with the echo T_r, the hash of all earlier rounds (R22, test 13). Its layout depends on
+the context and the sender: only dealers send commitments, only receivers send session keys, and a constant
+term that a certificate pins needs neither proof nor entropy. Parsing checks only layout and sizes;
+`mpc.dealing_checks` verifies the values. All parsers raise `MalformedMessage`. A commitment of the wrong
+length has its own error code, because it is the known attack that raises the threshold.
 """
 
 from collections.abc import Callable
@@ -23,7 +23,7 @@ from mpc.session import MAX_PAIRED, PairSetup, SessionContext
 VERSION = 1
 ROUND_HELLO, ROUND_DEAL, ROUND_PREPARED, ROUND_ACTIVATED = range(4)
 MAX_NOTES = 64 * 1024
-# A whole body must fit into an envelope, whose body has at most 3 MiB (docs/protocol.md, 4).
+# A message must fit into an envelope, whose body has at most 3 MiB (docs/protocol.md, 4).
 MAX_BODY = (MAX_PAIRED - 1) * OFFER_SIZE + MAX_NOTES + 64 * 1024
 NONCE_SIZE = ENTROPY_SIZE = SALT_SIZE = 32
 
@@ -34,10 +34,11 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Hello:
-    """Round 0.
+    """The message of round 0.
 
-    commitment: a dealer's, to its deal, else empty; session_keys: a receiver's X25519 keys for the other
-    dealers, in index order (R22), else none; notes: the application's.
+    `commitment` is a dealer's hash commitment to its deal. `session_keys` are a receiver's X25519 public keys
+    for the other dealers, in index order (R22). Each is empty if the sender lacks that role. `notes` belongs
+    to the application.
     """
 
     echo: bytes
@@ -60,7 +61,8 @@ class Hello:
 class CurveDeal:
     """One curve's part of a deal.
 
-    commitment: t points, constant term first; proof: of possession of that term; empty in a reshare.
+    `commitment` is the Feldman commitment: t points, constant term first. `proof` is the proof of possession
+    of the constant term, and is empty in a reshare.
     """
 
     commitment: tuple[Point, ...]
@@ -69,10 +71,11 @@ class CurveDeal:
 
 @dataclass(frozen=True)
 class Deal:
-    """Round 1.
+    """The message of round 1.
 
-    entropy: for the chain codes, empty in a reshare; salt: hides the deal in round 0; curves: one part a
-    curve; sealed_shares: for the other receivers, in index order. All are empty for who does not deal.
+    `entropy` contributes to the chain codes and is empty in a reshare. `salt` makes the round 0 commitment
+    hiding. `curves` has one part for each curve. `sealed_shares` are the encrypted shares for the other
+    receivers, in index order. All four are empty if the sender is not a dealer.
     """
 
     echo: bytes
@@ -84,10 +87,10 @@ class Deal:
 
     def encode(self) -> bytes:
         parts = [self.entropy, self.salt]
-        for each in self.curves:
-            parts.append(len(each.commitment).to_bytes(2, "big"))
-            parts += [point.encoded for point in each.commitment]
-            parts.append(each.proof)
+        for curve_deal in self.curves:
+            parts.append(len(curve_deal.commitment).to_bytes(2, "big"))
+            parts += [point.encoded for point in curve_deal.commitment]
+            parts.append(curve_deal.proof)
         writer = Writer().fixed(self.echo, HASH_SIZE)
         for part in (*parts, *self.sealed_shares):
             writer.fixed(part, len(part))
@@ -96,7 +99,7 @@ class Deal:
 
 @dataclass(frozen=True)
 class Prepared:
-    """Round 2, the good case: the pending share is stored (R25)."""
+    """The normal message of round 2, which confirms that the sender has stored its pending share (R25)."""
 
     echo: bytes
     signature: bytes
@@ -107,7 +110,10 @@ class Prepared:
 
 @dataclass(frozen=True)
 class Complaint:
-    """Round 2, the bad case: `accused` dealt a bad share, as its ciphertext and this key show (R22)."""
+    """The round 2 message that accuses a dealer of an invalid share.
+
+    Anyone can check the complaint by decrypting the share from `accused` with `revealed_key` (R22).
+    """
 
     echo: bytes
     accused: int
@@ -120,7 +126,7 @@ class Complaint:
 
 @dataclass(frozen=True)
 class Activated:
-    """Round 3: the sender holds all prepared signatures (R25)."""
+    """The message of round 3, which confirms that the sender holds all prepared signatures (R25)."""
 
     echo: bytes
     signature: bytes
@@ -130,7 +136,7 @@ class Activated:
 
 
 def parse_hello(context: SessionContext, sender: int, body: bytes) -> Hello:
-    """Raises MalformedMessage."""
+    """Parse the round 0 message of `sender`. Raises `MalformedMessage`."""
 
     def read(reader: Reader) -> Hello:
         echo = reader.fixed(HASH_SIZE, "echo")
@@ -150,7 +156,10 @@ def parse_hello(context: SessionContext, sender: int, body: bytes) -> Hello:
 
 
 def parse_deal(context: SessionContext, sender: int, body: bytes) -> Deal:
-    """Raises MalformedMessage; FaultyParticipant "commitment_length" or "invalid_point"."""
+    """Parse the round 1 message of `sender`.
+
+    Raises `MalformedMessage`, or `FaultyParticipant` with the code "commitment_length" or "invalid_point".
+    """
 
     def read(reader: Reader) -> Deal:
         echo = reader.fixed(HASH_SIZE, "echo")
@@ -169,7 +178,7 @@ def parse_deal(context: SessionContext, sender: int, body: bytes) -> Deal:
 
 
 def parse_prepared(context: SessionContext, sender: int, body: bytes) -> Prepared | Complaint:
-    """Raises MalformedMessage."""
+    """Parse the round 2 message of `sender`, a signature or a complaint. Raises `MalformedMessage`."""
 
     def read(reader: Reader) -> Prepared | Complaint:
         echo, kind = reader.fixed(HASH_SIZE, "echo"), reader.u8("kind")
@@ -186,7 +195,7 @@ def parse_prepared(context: SessionContext, sender: int, body: bytes) -> Prepare
 
 
 def parse_activated(context: SessionContext, sender: int, body: bytes) -> Activated:
-    """Raises MalformedMessage."""
+    """Parse the round 3 message of `sender`. Raises `MalformedMessage`."""
 
     def read(reader: Reader) -> Activated:
         return Activated(reader.fixed(HASH_SIZE, "echo"), reader.fixed(SIGNATURE_SIZE, "signature"))
@@ -195,12 +204,12 @@ def parse_activated(context: SessionContext, sender: int, body: bytes) -> Activa
 
 
 def session_key_for(context: SessionContext, hello: Hello, receiver: int, dealer: int) -> bytes:
-    """The key of `receiver`'s hello that `dealer` seals to."""
+    """Return the public key in the hello of `receiver` to which `dealer` encrypts its shares."""
     return hello.session_keys[context.other_dealers(receiver).index(dealer)]
 
 
 def sealed_share_for(context: SessionContext, deal: Deal, dealer: int, receiver: int) -> bytes:
-    """What `dealer`'s deal holds for `receiver`."""
+    """Return the encrypted shares for `receiver` from the deal of `dealer`."""
     return deal.sealed_shares[context.other_receivers(dealer).index(receiver)]
 
 
@@ -213,8 +222,8 @@ def _parse(sender: int, body: bytes, read: Callable[[Reader], T]) -> T:
 
 def _read_curve_deal(reader: Reader, context: SessionContext, sender: int, name: str) -> CurveDeal:
     curve, count, threshold = curve_named(name), reader.u16("commitment"), context.threshold
-    # Exactly t points, before any loop: one more would raise the threshold, none would pass every check (test
-    # 17).
+    # Exactly t points are required, and this is checked before any loop. One more point would raise the
+    # threshold, and an empty commitment would pass every check (test 17).
     if count != threshold:
         raise FaultyParticipant(sender, "commitment_length", f"{name}: {count} points instead of {threshold}")
     encoded = reader.vector(count, curve.point_size, "commitment")

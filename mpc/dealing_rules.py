@@ -1,4 +1,4 @@
-"""In what the protocols of the dealing family differ; all else they share (mpc.dealing)."""
+"""The interface for the rules in which KeyGen, Reshare and Import differ. `mpc.dealing` has the rest."""
 
 from collections.abc import Mapping
 from typing import Protocol
@@ -13,37 +13,40 @@ from mpc.keyshare import KeyShare
 from mpc.reshare_rules import ReshareRules, check_share
 from mpc.session import IMPORT, KEYGEN, RESHARE, SessionContext
 
-# What a run starts from: of a reshare, the statement of the verified certificate of the source set; of an
-# import, the keys that were announced, if any.
+# The starting point of a dealing. For a reshare, it is the statement from the source set's verified
+# certificate. For an import, it is the announced keys, if there are any.
 Source = Statement | tuple[AnnouncedKey, ...] | None
 
 
 class Rules(Protocol):
-    """What a deal must hold, and how all deals become one sharing. Mappings are by dealer index."""
+    """The protocol-specific rules for validating deals and combining them into one sharing.
+
+    All mappings are keyed by dealer index.
+    """
 
     def entropy(self, seed: bytes) -> bytes:
-        """The dealer's part of the chain codes; empty where these are given."""
+        """Return the dealer's contribution to the chain codes, or empty bytes if they are fixed."""
 
     def proof(
         self, seed: bytes, ssid: bytes, index: int, curve: Curve, constant: bytes, public: Point
     ) -> bytes:
-        """Proof that the dealer knows its constant term; empty where that is pinned."""
+        """Return a proof that the dealer knows its constant term, or empty bytes if that term is pinned."""
 
     def check_deal(self, ssid: bytes, index: int, deal: Deal) -> None:
-        """Is the constant term of each curve one that this dealer may deal? Raises FaultyParticipant."""
+        """Check that the dealer may deal each curve's constant term. Raises `FaultyParticipant`."""
 
     def combine_points(self, curve: Curve, points: Mapping[int, Point]) -> Point:
-        """Raises PointAtInfinity."""
+        """Combine the dealers' commitments to one coefficient. Raises `PointAtInfinity`."""
 
     def combine_shares(self, curve: Curve, shares: Mapping[int, bytes]) -> bytes:
-        """The receiver's share. Raises InvalidScalar if that is 0."""
+        """Combine the dealers' shares into the receiver's share. Raises `InvalidScalar` if that is 0."""
 
     def chain_code(self, curve: Curve, root: Point, ssid: bytes, deals: Mapping[int, Deal]) -> bytes:
-        """The chain code that belongs to this root key. Raises UnknownFault if the root may not be."""
+        """Return the chain code for the root key. Raises `UnknownFault` if the root key is not allowed."""
 
 
 def rules_of(context: SessionContext, source: Source) -> Rules:
-    """The rules of the context's protocol. Raises InvalidParameters if it has no such source."""
+    """Return the rules of the context's protocol. Raises `InvalidParameters` if `source` does not fit it."""
     if context.protocol == KEYGEN and source is None:
         return KeyGenRules(context)
     if context.protocol == RESHARE and isinstance(source, Statement):
@@ -62,14 +65,15 @@ def given_constants(
     share: KeyShare | None,
     imported: tuple[bytes, ...],
 ) -> tuple[bytes, ...]:
-    """What participant `index` must deal, one scalar a curve; empty where it deals fresh ones or nothing.
+    """Return the constant terms that participant `index` must deal, one scalar for each curve.
 
-    Raises InvalidParameters; InvalidCertificate if the share is not its statement's.
+    The result is empty if the participant deals random constants or does not deal. Raises
+    `InvalidParameters`, or `InvalidCertificate` if `share` does not match its statement.
     """
-    chosen = any(dealer.index == index for dealer in context.dealers)
-    if (share is not None) != (chosen and context.has_source):
+    is_dealer = any(dealer.index == index for dealer in context.dealers)
+    if (share is not None) != (is_dealer and context.has_source):
         raise InvalidParameters("share", "must be given for a dealer of a reshare and for nobody else")
-    if bool(imported) != (chosen and not context.has_source):
+    if bool(imported) != (is_dealer and not context.has_source):
         raise InvalidParameters("imported", "must be given for the dealer of an import and for nobody else")
     if share is not None and isinstance(source, Statement):
         check_share(context, source, index, share)

@@ -1,7 +1,8 @@
-"""What a dealer and a receiver derive from their two seeds: the same bytes however often a step runs (R23).
+"""Deterministic derivation of a participant's dealing secrets from its two seeds.
 
-Everything follows from a seed and public values by HMAC-SHA512. The dealing seed makes the polynomials and
-what goes with them, the receiving seed the session keys.
+Every secret is derived from a seed and public values with HMAC-SHA512, so a repeated step produces the same
+bytes (R23). The dealing seed yields the polynomials and the other values of a deal. The receiving seed yields
+the session keys.
 """
 
 import hashlib
@@ -19,14 +20,15 @@ Coefficients = tuple[tuple[bytes, ...], ...]
 
 
 def derive(seed: bytes, label: str, *fields: bytes) -> bytes:
-    """64 bytes of HMAC-SHA512, a PRF under the secret seed."""
+    """Derive 64 bytes with HMAC-SHA512, used as a PRF that is keyed with the secret `seed`."""
     return hmac.digest(seed, encode_fields(f"quorate/dealing/{label}/v1", *fields), hashlib.sha512)
 
 
 def draw_coefficients(context: SessionContext, seed: bytes, constants: Sequence[bytes] = ()) -> Coefficients:
-    """The dealer's secret polynomials, one a curve, t coefficients each, constant term first.
+    """Derive the dealer's secret polynomials: t coefficients for each curve, constant term first.
 
-    All are uniform; in a reshare `constants`, the dealer's own shares, take the place of the constant terms.
+    All coefficients are uniform. If `constants` are given (the dealer's shares in a reshare, the private keys
+    in an import), they replace the constant terms.
     """
     drawn = tuple(
         tuple(
@@ -39,32 +41,32 @@ def draw_coefficients(context: SessionContext, seed: bytes, constants: Sequence[
     )
     if not constants:
         return drawn
-    return tuple((constant, *each[1:]) for constant, each in zip(constants, drawn, strict=True))
+    return tuple((constant, *polynomial[1:]) for constant, polynomial in zip(constants, drawn, strict=True))
 
 
 def evaluate_all(context: SessionContext, coefficients: Coefficients, index: int) -> tuple[bytes, ...]:
-    """The shares of `index`, one a curve."""
+    """Return the shares of participant `index`, one for each curve."""
     return tuple(
-        evaluate(curve_named(name), each, index)
-        for name, each in zip(context.curves, coefficients, strict=True)
+        evaluate(curve_named(name), polynomial, index)
+        for name, polynomial in zip(context.curves, coefficients, strict=True)
     )
 
 
 def session_key(receiving_seed: bytes, dealer: int) -> bytes:
-    """The X25519 private key that opens the message of this dealer and no other (R22)."""
+    """Derive the X25519 private key that decrypts the shares from `dealer` and no others (R22)."""
     return derive(receiving_seed, "session-key", dealer.to_bytes(2, "big"))[:32]
 
 
 def pair_seed(receiving_seed: bytes) -> bytes:
-    """The seed of a receiver's pairwise set-up (mpc.pairs), 32 bytes; empty for who receives nothing."""
+    """Derive the 32-byte seed of a receiver's pairwise setup (`mpc.pairs`). Empty for a non-receiver."""
     return derive(receiving_seed, "pair-setup")[:32] if receiving_seed else b""
 
 
 def ephemeral_key(dealing_seed: bytes, ssid: bytes, recipient: int) -> bytes:
-    """The single-use X25519 private key of one sealed share."""
+    """Derive the single-use X25519 private key that encrypts the shares for `recipient`."""
     return derive(dealing_seed, "ephemeral", ssid, recipient.to_bytes(2, "big"))[:32]
 
 
 def salt(dealing_seed: bytes) -> bytes:
-    """What hides the deal that round 0 commits to, 32 bytes."""
+    """Derive the 32-byte salt that makes the round 0 commitment hiding."""
     return derive(dealing_seed, "salt")[:32]

@@ -1,17 +1,18 @@
-"""Threshold ECDSA in three rounds: DKLs23 (ePrint 2023/765, Protocol 3.6) for a batch of items.
+"""Three-round threshold ECDSA for a batch of items: DKLs23 (ePrint 2023/765, Protocol 3.6).
 
     round 0  pairwise   commitment to the nonce points R_i; requests for oblivious transfers
-    round 1  pairwise   products of (r_i, sk_i) with the other's random factor, their checks, R_i
-    round 2  broadcast  R, w_i and u_i: s = sum of w_i / sum of u_i
+    round 1  pairwise   products of (r_i, sk_i) with the other signer's random factor, their checks, R_i
+    round 2  broadcast  R, w_i and u_i, which give s = sum of w_i / sum of u_i
 
-r = sum of r_i is the nonce, phi = sum of phi_i a mask that nobody knows, sk_i the signer's share times its
-Lagrange coefficient plus its part of a random sharing of zero. The products make additive shares u_i of r *
-phi and v_i of sk * phi; w_i = hash * phi_i + R.x * v_i.
+The nonce is r = sum of r_i, and phi = sum of phi_i is a mask that nobody knows. sk_i is the signer's share
+times its Lagrange coefficient, plus its part of a random sharing of zero. The products give additive shares
+u_i of r * phi and v_i of sk * phi. Then w_i = hash * phi_i + R.x * v_i.
 
-Beyond the paper, round 1 begins with what all signers announced in round 0, or with its hash in the first
-version: whoever commits to two nonce points, or is shown other words than the rest, ends the run before any
-product is opened. The hash is the ssid of all later ones and covers a fresh nonce of every signer (R20).
-docs/protocol.md has every transcript, docs/security.md what its safety rests on.
+In addition to the paper, round 1 begins with an echo of all round 0 announcements (only their hash in
+protocol version 1). If a signer commits to two different nonce points, or is shown other announcements than
+the rest, the run ends before any product is opened. The hash of the announcements is the ssid for all later
+hashes, and covers a fresh nonce from every signer (R20). docs/protocol.md specifies every transcript, and
+docs/security.md lists the security assumptions.
 """
 
 import secrets
@@ -70,7 +71,11 @@ _MINUS_ONE = SECP256K1.encode_int(-1)
 
 @dataclass(frozen=True, repr=False)
 class _Item:
-    """One item's secrets. nonce: r_i; mask: phi_i; nonce_point: R_i; share: of the item's key, later sk_i."""
+    """A signer's secrets for one item.
+
+    `nonce` is r_i, `mask` is phi_i and `nonce_point` is R_i. `share` is the additive share of the item's key,
+    which becomes sk_i when the share of zero is added.
+    """
 
     nonce: bytes
     mask: bytes
@@ -80,7 +85,7 @@ class _Item:
 
 @dataclass(frozen=True, repr=False)
 class _Requested:
-    """What round 0 needs; wanted: by the other signer's index."""
+    """The signer's state after it has sent round 0. `wanted` holds its secrets as Bob, by peer index."""
 
     announcement: Announcement
     salt: bytes
@@ -91,10 +96,10 @@ class _Requested:
 
 @dataclass(frozen=True, repr=False)
 class _Multiplied:
-    """What round 1 needs.
+    """The signer's state after it has sent round 1.
 
-    public_shares: pk_i of each item; products: this signer's shares as Alice, by the other's index, then by
-    item.
+    `public_shares` holds pk_i for each item. `products` holds this signer's product shares as Alice, by peer
+    index and then by item.
     """
 
     ssid: bytes
@@ -107,14 +112,14 @@ class _Multiplied:
 
 @dataclass(frozen=True)
 class _Signed:
-    """What round 2 needs: the own body."""
+    """The signer's state after it has sent round 2, which is only the `body` that it sent."""
 
     body: bytes
 
 
 @dataclass
 class EcdsaSigning:
-    """One signer's run; see mpc.signing.SigningMachine. Make one with `start`."""
+    """One signer's state machine for ECDSA (see `mpc.signing.SigningMachine`). Create it with `start`."""
 
     context: SigningContext
     index: int
@@ -135,17 +140,19 @@ class EcdsaSigning:
         *,
         random: Random = secrets.token_bytes,
     ) -> "tuple[EcdsaSigning, SigningStep]":
-        """Begin as signer `index`; share, pairs: of the set that signs; sign: with its identity key;
-        random: n -> n bytes from a CSPRNG.
+        """Start signing as signer `index`, and return the machine and the step with its round 0 messages.
 
-        Raises InvalidParameters; RefreshNeeded if there are no pairs.
+        `share` and `pairs` belong to the share set that signs. `sign` signs with the signer's identity key.
+        `random(n)` returns n bytes from a CSPRNG. Raises `InvalidParameters`, or `RefreshNeeded` if `pairs`
+        is None.
         """
         context.check_set(share.statement)
         if index != share.index or index not in context.indices:
             raise InvalidParameters("index", "must be the share's, and a signer's")
         if pairs is None:
             raise RefreshNeeded("this share set has no pairwise set-up for ECDSA")
-        # Test 75: with those of another set every check fails, and honest holders would ban each other.
+        # With the pairs of another share set every check would fail, and honest holders would ban each other
+        # (test 75).
         if pairs.certificate_hash != context.certificate_hash or pairs.index != index:
             raise InvalidParameters("pairs", "are of another share set or holder")
         try:
@@ -162,28 +169,29 @@ class EcdsaSigning:
         if version.signed:
             signature = sign(announced_bytes(context, index, announcement.encode()))
             announcement = announcement._replace(signature=signature)
-        wanted, outgoing = {}, []
+        bob_secrets, outgoing = {}, []
         for other in context.others(index):
             offered = pairs.by_index[other].offered
             transfer = Transfer(session, other, index)
-            wanted[other], message = version.products.want(transfer, nonce, offered, len(items), random)
+            bob_secrets[other], message = version.products.want(transfer, nonce, offered, len(items), random)
             outgoing.append(Outgoing(ROUND_REQUEST, other, Request(announcement, message).encode()))
-        state = _Requested(announcement, salt, ephemeral, items, wanted)
+        state = _Requested(announcement, salt, ephemeral, items, bob_secrets)
         return cls(context, index, ROUND_REQUEST, share, pairs, random, state), SigningStep(tuple(outgoing))
 
     @property
     def finished(self) -> bool:
-        """True once a step carried the signatures."""
+        """Return whether a step has delivered the signatures."""
         return self.round > ROUND_FINISH
 
     def receive(self, bodies: Mapping[int, bytes]) -> SigningStep:
-        """Take the bodies of all other signers for `round`; see mpc.signing.SigningMachine.
+        """Process the other signers' bodies for `round` (see `mpc.signing.SigningMachine`).
 
-        Raises BannedParticipant, which the caller stores before it sends anything else (R31).
+        If this raises `BannedParticipant`, the caller must store the ban before it sends anything else (R31).
         """
         if set(bodies) != set(self.context.others(self.index)):
             raise InvalidParameters("bodies", "must be those of all other signers")
-        # Taken, not read: whatever fails now, there is no second try at the same secrets.
+        # The state is removed before it is used, so that no failure allows a second try with the same
+        # secrets.
         state, self._state = self._state, None
         ordered = dict(sorted(bodies.items()))
         match state:
@@ -192,8 +200,8 @@ class EcdsaSigning:
             case _Multiplied():
                 step = self._sum_up(state, ordered)
             case _Signed(body):
-                everyones = {**ordered, self.index: body}
-                step = SigningStep(signatures=combine(self.context, self._share.statement, everyones))
+                all_bodies = {**ordered, self.index: body}
+                step = SigningStep(signatures=combine(self.context, self._share.statement, all_bodies))
             case None:
                 raise WrongState("the session is over")
         self.round += 1
@@ -202,17 +210,18 @@ class EcdsaSigning:
     # ------------------------------------------------------------------------------------ rounds, in order
 
     def _multiply(self, state: _Requested, bodies: Mapping[int, bytes]) -> SigningStep:
-        context, own, session = self.context, self.index, self.context.session_id()
+        """Verify the OT requests of round 0 and send each peer this signer's products as Alice."""
+        context, own_index, session = self.context, self.index, self.context.session_id()
         requests = {other: parse_request(context, other, body) for other, body in bodies.items()}
         announcements = {other: each.announcement for other, each in requests.items()}
-        announcements[own] = state.announcement
-        said = [announcements[index] for index in context.indices]
-        ssid = tagged_hash("quorate/ecdsa-session/v1", session, *(each.encode() for each in said))
-        echo = b"".join(each.encode() + each.signature for each in said) if self._version.signed else ssid
-        # Every request is checked before a product is made from any of them.
+        announcements[own_index] = state.announcement
+        ordered = [announcements[index] for index in context.indices]
+        ssid = tagged_hash("quorate/ecdsa-session/v1", session, *(each.encode() for each in ordered))
+        echo = b"".join(each.encode() + each.signature for each in ordered) if self._version.signed else ssid
+        # Every OT request is verified before a product is computed from any of them.
         correlations = {
             other: accept(
-                Transfer(session, own, other),
+                Transfer(session, own_index, other),
                 announcements[other].nonce,
                 self._pairs.by_index[other].chosen,
                 each.transfers,
@@ -223,25 +232,27 @@ class EcdsaSigning:
         public_shares = tuple(SECP256K1.base_multiply(item.share) for item in items)
         products, outgoing, products_of = {}, [], self._version.products
         for other, correlation in correlations.items():
-            transfer, made, factors = Transfer(ssid, own, other), [], []
+            transfer, item_products, factors = Transfer(ssid, own_index, other), [], []
             for at, item in enumerate(items):
                 inputs = item.nonce, item.share
                 shares, message = products_of.multiply(transfer, correlation, at, inputs, self._random)
                 gammas = SECP256K1.base_multiply(shares[0]), SECP256K1.base_multiply(shares[1])
                 psi = SECP256K1.scalar_add(item.mask, _negate(state.wanted[other].factors[at]))
                 factors.append(Factor(item.nonce_point, public_shares[at], gammas, psi, message))
-                made.append(shares)
-            products[other] = tuple(made)
+                item_products.append(shares)
+            products[other] = tuple(item_products)
             body = Multiplication(echo, state.salt, tuple(factors)).encode()
             outgoing.append(Outgoing(ROUND_MULTIPLY, other, body))
         self._state = _Multiplied(ssid, announcements, items, public_shares, state.wanted, products)
         return SigningStep(tuple(outgoing))
 
     def _sum_up(self, state: _Multiplied, bodies: Mapping[int, bytes]) -> SigningStep:
-        context, own = self.context, self.index
+        """Verify round 1, complete the products as Bob, and broadcast the partial signatures."""
+        context, own_index = self.context, self.index
         received = {other: parse_multiplication(context, other, body) for other, body in bodies.items()}
         for other, message in received.items():
-            # Before any check that bans: with another ssid an honest signer's products fail too.
+            # The echo is checked before any check that bans, because even an honest signer's products fail
+            # under a different ssid.
             self._check_echo(state, other, message.echo)
             points = [factor.nonce_point for factor in message.factors]
             opened = _commitment(context.session_id(), other, message.salt, points)
@@ -249,7 +260,7 @@ class EcdsaSigning:
                 raise FaultyParticipant(other, "nonce_opening", "the nonce points are not those of round 0")
         completed = {
             other: tuple(
-                self._complete(Transfer(state.ssid, other, own), state.wanted[other], at, factor)
+                self._complete(Transfer(state.ssid, other, own_index), state.wanted[other], at, factor)
                 for at, factor in enumerate(message.factors)
             )
             for other, message in received.items()
@@ -260,7 +271,9 @@ class EcdsaSigning:
             factors = [message.factors[at] for message in received.values()]
             public_key, _ = derive(self._share.statement, SECP256K1, context.items[at].path)
             _check_public_shares(state.public_shares[at], public_key, factors)
-            partial = _partial(item, context.items[at].message, factors, [each[at] for each in shares])
+            partial = _partial(
+                item, context.items[at].message, factors, [peer_shares[at] for peer_shares in shares]
+            )
             partials.append(partial.encode())
         body = b"".join(partials)
         self._state = _Signed(body)
@@ -271,30 +284,31 @@ class EcdsaSigning:
         return VERSIONS[self.context.protocol]
 
     def _check_echo(self, state: _Multiplied, other: int, echo: bytes) -> None:
-        """Has the other signer seen the same announcements?
+        """Check that signer `other` has seen the same round 0 announcements.
 
-        Raises TwoAnnouncements where the signatures prove whose fault it is, else
-        FaultyParticipantOrCoordinator.
+        Raises `TwoAnnouncements` if the signatures prove who equivocated, and
+        `FaultyParticipantOrCoordinator` for any other mismatch.
         """
         if echo == state.ssid:
             return
         if self._version.signed:
             for at, index in enumerate(self.context.indices):
                 seen = state.announcements[index].encode() + state.announcements[index].signature
-                shown = echo[at * SIGNED_SIZE : (at + 1) * SIGNED_SIZE]
-                if proves_two_announcements(self.context, index, (seen, shown)):
-                    raise TwoAnnouncements(index, (seen, shown))
-                if shown[:ANNOUNCEMENT_SIZE] != seen[:ANNOUNCEMENT_SIZE]:
+                echoed = echo[at * SIGNED_SIZE : (at + 1) * SIGNED_SIZE]
+                if proves_two_announcements(self.context, index, (seen, echoed)):
+                    raise TwoAnnouncements(index, (seen, echoed))
+                if echoed[:ANNOUNCEMENT_SIZE] != seen[:ANNOUNCEMENT_SIZE]:
                     break
             else:
                 return
         raise FaultyParticipantOrCoordinator(other, ECHO_MISMATCH, "has seen other announcements")
 
-    def _complete(self, transfer: Transfer, wanted: Wanted, item: int, factor: Factor) -> Scalars:
-        """The own shares of both products. Raises BannedParticipant (test 70)."""
-        shares = self._version.products.complete(transfer, wanted, item, factor.product)
-        # Are the factors that went into the products those behind R_j and pk_j? Compared under a hash,
-        # because the library multiplies a point by a secret in constant time only for an exchange.
+    def _complete(self, transfer: Transfer, bob_secrets: Wanted, item: int, factor: Factor) -> Scalars:
+        """Return this signer's shares of both products as Bob. Raises `BannedParticipant` (test 70)."""
+        shares = self._version.products.complete(transfer, bob_secrets, item, factor.product)
+        # Check that the peer's inputs to the products are the discrete logarithms of R_j and pk_j. The points
+        # are compared by their hashes, because ECDH is the library's only constant-time multiplication of an
+        # arbitrary point by a secret.
         for share, gamma, point in zip(
             shares, factor.gammas, (factor.nonce_point, factor.public_share), strict=True
         ):
@@ -302,7 +316,7 @@ class EcdsaSigning:
                 product = SECP256K1.add(gamma, SECP256K1.base_multiply(share))
             except (InvalidScalar, PointAtInfinity):
                 product = None
-            if product is None or hash_point(product) != diffie_hellman(wanted.factors[item], point):
+            if product is None or hash_point(product) != diffie_hellman(bob_secrets.factors[item], point):
                 raise BannedParticipant(
                     transfer.sender, "gamma_check", "the products are not of the announced points"
                 )
@@ -311,10 +325,10 @@ class EcdsaSigning:
     def _share_zero(
         self, ssid: bytes, state: _Requested, announcements: Mapping[int, Announcement]
     ) -> tuple[_Item, ...]:
-        """The items with sk_i as share: a random sharing of zero added (DKLs23, F_Zero).
+        """Return the items with a random sharing of zero added to their shares, giving sk_i (DKLs23, F_Zero).
 
-        Each two signers know a secret from their ephemeral points; one adds what follows from it, the other
-        subtracts it.
+        Each pair of signers derives a shared secret from their ephemeral points. One signer adds the scalar
+        that is derived from this secret, and the other signer subtracts it.
         """
         common = {
             other: diffie_hellman(state.ephemeral, announcements[other].ephemeral)
@@ -334,11 +348,12 @@ class EcdsaSigning:
 
 
 def _draw_items(context: SigningContext, share: KeyShare, random: Random) -> tuple[_Item, ...]:
+    """Draw a nonce and a mask for each item, and compute the additive share of its child key."""
     factor = lagrange_coefficient(SECP256K1, context.indices, share.index)
     secret = share.secret_share(SECP256K1.name)
     items = []
     for item in context.items:
-        # A constant added to every share is added to the key that they make.
+        # Adding a constant to every Shamir share adds that constant to the shared key.
         _, tweak = derive(share.statement, SECP256K1, item.path)
         child = SECP256K1.scalar_add(secret, tweak) if tweak else secret
         nonce = _scalar(random)
@@ -356,12 +371,13 @@ def _negate(scalar: bytes) -> bytes:
 
 
 def _commitment(session: bytes, index: int, salt: bytes, points: Sequence[Point]) -> bytes:
+    """Return the salted hash commitment to a signer's nonce points."""
     encoded = (point.encoded for point in points)
     return tagged_hash("quorate/nonce-commitment/v1", session, index.to_bytes(2, "big"), salt, *encoded)
 
 
 def _check_public_shares(own: Point, public_key: Point, factors: Sequence[Factor]) -> None:
-    """Raises UnknownFault if the signers' shares are not of this key (test 71)."""
+    """Raise `UnknownFault` unless the signers' pk_i add up to `public_key` (test 71)."""
     try:
         total = SECP256K1.sum((own, *(factor.public_share for factor in factors)))
     except PointAtInfinity:
@@ -371,7 +387,7 @@ def _check_public_shares(own: Point, public_key: Point, factors: Sequence[Factor
 
 
 def _nonce_sum(own: Point, others: Sequence[Point]) -> Point:
-    """R. Raises UnknownFault if it is neutral (test 73)."""
+    """Return R, the sum of all nonce points. Raises `UnknownFault` if it is the identity (test 73)."""
     try:
         return SECP256K1.sum((own, *others))
     except PointAtInfinity:
@@ -379,10 +395,10 @@ def _nonce_sum(own: Point, others: Sequence[Point]) -> Point:
 
 
 def _partial(item: _Item, message: bytes, factors: Sequence[Factor], shares: Sequence[Scalars]) -> Partial:
-    """w_i and u_i from all products of this item. Raises UnknownFault."""
+    """Compute w_i and u_i from all product shares of one item. Raises `UnknownFault`."""
     curve, point = SECP256K1, _nonce_sum(item.nonce_point, [factor.nonce_point for factor in factors])
     mask = curve.scalar_sum((item.mask, *(factor.psi for factor in factors)))
-    u = curve.scalar_sum((curve.scalar_multiply(item.nonce, mask), *(each[0] for each in shares)))
-    v = curve.scalar_sum((curve.scalar_multiply(item.share, mask), *(each[1] for each in shares)))
+    u = curve.scalar_sum((curve.scalar_multiply(item.nonce, mask), *(product[0] for product in shares)))
+    v = curve.scalar_sum((curve.scalar_multiply(item.share, mask), *(product[1] for product in shares)))
     hashed = curve.scalar_multiply(residue(message), item.mask)
     return Partial(point, curve.scalar_add(hashed, curve.scalar_multiply(residue(point.encoded[1:]), v)), u)

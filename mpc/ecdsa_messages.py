@@ -1,6 +1,7 @@
-"""The three bodies of an ECDSA signer: what they hold, how they are read, and in what the versions differ.
+"""The messages of the three ECDSA signing rounds, their parsers, and the differences between protocol
+versions.
 
-Parsing checks form and sizes, and raises MalformedMessage, for which nobody is banned.
+Parsing checks layout and sizes. It raises `MalformedMessage`, which does not ban the sender.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,14 +25,17 @@ T = TypeVar("T")
 
 
 class Version(NamedTuple):
-    """products: how two signers multiply; signed: whether each signer signs its announcement, and shows those
-    that it saw: without that nobody can prove who showed two signers two things."""
+    """The parameters of one version of the ECDSA protocol.
+
+    `products` defines how two signers multiply. If `signed` is set, each signer signs its announcement and
+    echoes all announcements that it received. Without that, nobody can prove who equivocated.
+    """
 
     products: Products
     signed: bool
 
     def echo_size(self, signers: int) -> int:
-        """Bytes by which round 1 says what its sender saw in round 0."""
+        """Return the size in bytes of the echo of round 0 with which a round 1 message begins."""
         return signers * SIGNED_SIZE if self.signed else HASH_SIZE
 
 
@@ -42,10 +46,11 @@ VERSIONS = {
 
 
 class Announcement(NamedTuple):
-    """The part of round 0 that all others get alike.
+    """The part of a signer's round 0 message that is the same for all recipients.
 
-    nonce: 32 fresh bytes; ephemeral: makes a secret with each other signer; commitment: to the nonce points;
-    signature: of the signer's identity key, empty in the first version.
+    `nonce` has 32 fresh bytes. `ephemeral` is the point for a Diffie-Hellman exchange with each other signer.
+    `commitment` commits to the nonce points. `signature` is made with the signer's identity key, and is empty
+    in protocol version 1.
     """
 
     nonce: bytes
@@ -54,12 +59,12 @@ class Announcement(NamedTuple):
     signature: bytes = b""
 
     def encode(self) -> bytes:
-        """What it says, without the signature."""
+        """Encode the announcement without its signature."""
         return self.nonce + self.ephemeral.encoded + self.commitment
 
 
 class Request(NamedTuple):
-    """Round 0, to each other signer. transfers: the receiver's message of the OT extension."""
+    """The round 0 message to each other signer. `transfers` is the receiver's OT extension message."""
 
     announcement: Announcement
     transfers: bytes
@@ -70,10 +75,10 @@ class Request(NamedTuple):
 
 @dataclass(frozen=True)
 class Factor:
-    """One item's part of round 1, named as in DKLs23.
+    """One item's part of a round 1 message, with the names of DKLs23.
 
-    nonce_point: R_i; public_share: pk_i; gammas: of both products; psi: difference of the masks, 32 bytes;
-    product: Alice's message.
+    `nonce_point` is R_i and `public_share` is pk_i. `gammas` are the points Gamma of both products. `psi` is
+    the 32-byte difference of the masks. `product` is Alice's VOLE message.
     """
 
     nonce_point: Point
@@ -84,8 +89,11 @@ class Factor:
 
 
 class Multiplication(NamedTuple):
-    """Round 1, to each other signer. echo: the ssid; or the announcements that it saw, its own among them, by
-    index, each with its signature; salt: opens the commitment."""
+    """The round 1 message to each other signer.
+
+    `echo` is the ssid in protocol version 1. In later versions it lists all signed announcements that the
+    sender saw, including its own, in index order. `salt` opens the nonce commitment.
+    """
 
     echo: bytes
     salt: bytes
@@ -93,14 +101,17 @@ class Multiplication(NamedTuple):
 
     def encode(self) -> bytes:
         parts = [self.echo, self.salt]
-        for each in self.factors:
-            points = (each.nonce_point, each.public_share, *each.gammas)
-            parts += [*(point.encoded for point in points), each.psi, each.product]
+        for factor in self.factors:
+            points = (factor.nonce_point, factor.public_share, *factor.gammas)
+            parts += [*(point.encoded for point in points), factor.psi, factor.product]
         return b"".join(parts)
 
 
 class Partial(NamedTuple):
-    """One item's part of round 2. nonce_point: R; w, u: the signer's parts of numerator and denominator."""
+    """One item's partial signature in round 2.
+
+    `nonce_point` is R. `w` and `u` are the signer's shares of the numerator and the denominator of s.
+    """
 
     nonce_point: Point
     w: bytes
@@ -111,7 +122,7 @@ class Partial(NamedTuple):
 
 
 def parse_request(context: SigningContext, sender: int, body: bytes) -> Request:
-    """Raises MalformedMessage."""
+    """Parse a round 0 message and verify its announcement's signature, if any. Raises `MalformedMessage`."""
     version, transfers = VERSIONS[context.protocol], len(context.items)
     size = request_size(version.products.transfers * transfers)
 
@@ -123,14 +134,14 @@ def parse_request(context: SigningContext, sender: int, body: bytes) -> Request:
         return Request(announcement, reader.fixed(size, "transfers"))
 
     request = _parse(sender, body, read)
-    said = request.announcement
-    if version.signed and not is_announced(context, sender, said.encode() + said.signature):
+    announced = request.announcement
+    if version.signed and not is_announced(context, sender, announced.encode() + announced.signature):
         raise MalformedMessage(sender, "signature", "is not the sender's for this session")
     return request
 
 
 def parse_multiplication(context: SigningContext, sender: int, body: bytes) -> Multiplication:
-    """Raises MalformedMessage."""
+    """Parse the round 1 message of `sender`. Raises `MalformedMessage`."""
     version = VERSIONS[context.protocol]
     echo_size = version.echo_size(len(context.signers))
 
@@ -144,27 +155,36 @@ def parse_multiplication(context: SigningContext, sender: int, body: bytes) -> M
 
 
 def announced_bytes(context: SigningContext, index: int, said: bytes) -> bytes:
-    """What a signer signs: its announcement, for one session."""
+    """Return the hash that signer `index` signs to bind the encoded announcement `said` to this session."""
     return tagged_hash("quorate/ecdsa-announcement/v1", context.session_id(), index.to_bytes(2, "big"), said)
 
 
 def is_announced(context: SigningContext, index: int, signed: bytes) -> bool:
-    """Did this signer sign that announcement? signed: with its signature, SIGNED_SIZE bytes."""
+    """Return whether signer `index` has signed an announcement for this session.
+
+    `signed` is the announcement followed by its signature, `SIGNED_SIZE` bytes in all.
+    """
     message = announced_bytes(context, index, signed[:ANNOUNCEMENT_SIZE])
     return is_signed(context.verify_key(index), message, signed[ANNOUNCEMENT_SIZE:])
 
 
 def proves_two_announcements(context: SigningContext, index: int, signed: Sequence[bytes]) -> bool:
-    """Did this signer sign both, and do they say different things? That proves its fault to everybody."""
+    """Return whether `signed` holds different announcements that signer `index` has all signed.
+
+    Such announcements prove to anyone that the signer equivocated.
+    """
     return (
         index in context.indices
-        and len({each[:ANNOUNCEMENT_SIZE] for each in signed}) > 1
-        and all(len(each) == SIGNED_SIZE and is_announced(context, index, each) for each in signed)
+        and len({announcement[:ANNOUNCEMENT_SIZE] for announcement in signed}) > 1
+        and all(
+            len(announcement) == SIGNED_SIZE and is_announced(context, index, announcement)
+            for announcement in signed
+        )
     )
 
 
 def parse_partials(sender: int, body: bytes, items: int) -> tuple[Partial, ...]:
-    """Raises MalformedMessage."""
+    """Parse a round 2 message with one partial signature for each item. Raises `MalformedMessage`."""
 
     def read(reader: Reader) -> tuple[Partial, ...]:
         return tuple(

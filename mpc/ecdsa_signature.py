@@ -1,7 +1,7 @@
-"""From the last round's bodies to verified ECDSA signatures; all of it is public.
+"""Aggregation of the last round's public messages into verified ECDSA signatures.
 
-The coordinator does this as well as the signers. Nobody can tell from a wrong sum who spoilt it (test 78):
-the answer is then no signature and no blame.
+Both the coordinator and the signers run it. A wrong sum does not reveal which signer caused it (test 78), so
+the outcome is then neither a signature nor blame.
 """
 
 from collections.abc import Mapping
@@ -21,19 +21,24 @@ _ORDER = SECP256K1.order
 def combine(
     context: SigningContext, statement: Statement, bodies: Mapping[int, bytes]
 ) -> tuple[Signature, ...]:
-    """One signature for each item; bodies: every signer's of the last round, by index.
+    """Return one verified signature for each item. `bodies` has each signer's last message, by index.
 
-    Raises MalformedMessage, and UnknownFault if a signature does not verify.
+    Raises `MalformedMessage`, or `UnknownFault` if a signature does not verify.
     """
     count = len(context.items)
     partials = [parse_partials(index, bodies[index], count) for index in context.indices]
     return tuple(
-        _combine(item.message, derive(statement, SECP256K1, item.path)[0], [each[at] for each in partials])
+        _combine(
+            item.message,
+            derive(statement, SECP256K1, item.path)[0],
+            [signer_partials[at] for signer_partials in partials],
+        )
         for at, item in enumerate(context.items)
     )
 
 
 def _combine(message: bytes, public_key: Point, partials: list[Partial]) -> Signature:
+    """Combine one item's partial signatures into a verified signature with low s and a recovery id."""
     point = partials[0].nonce_point
     if any(partial.nonce_point != point for partial in partials):
         raise UnknownFault("nonce_mismatch", "the signers name different nonce points")
@@ -45,7 +50,7 @@ def _combine(message: bytes, public_key: Point, partials: list[Partial]) -> Sign
         raise UnknownFault("degenerate_signature", "r, s or its denominator is 0") from None
     inverse = SECP256K1.encode_int(pow(int.from_bytes(denominator, "big"), -1, _ORDER))
     s = SECP256K1.scalar_multiply(numerator, inverse)
-    # SEC 1, 4.1.6: bit 0 is the parity of R's y, bit 1 says that R's x is not below the order.
+    # Bit 0 is the parity of R's y, and bit 1 is set if R's x is not below the order (SEC 1, 4.1.6).
     recovery_id = (point.encoded[0] & 1) | (point.encoded[1:] != r) << 1
     if not is_low(s):
         s, recovery_id = SECP256K1.encode_int(-int.from_bytes(s, "big")), recovery_id ^ 1
@@ -56,7 +61,7 @@ def _combine(message: bytes, public_key: Point, partials: list[Partial]) -> Sign
 
 
 def _verifies(signature: Signature, message: bytes) -> bool:
-    """The key that libsecp256k1 recovers is the one under which the signature verifies (SEC 1, 4.1.6)."""
+    """Verify a signature by recovering its public key with libsecp256k1 and comparing it (SEC 1, 4.1.6)."""
     try:
         recovered = PublicKey.from_signature_and_message(
             signature.signature + bytes([signature.recovery_id]), message, hasher=None

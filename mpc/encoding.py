@@ -1,8 +1,8 @@
-"""One injective binary encoding for everything that is hashed, signed, sent or stored.
+"""The injective binary encoding of everything that the protocols hash, sign, send or store.
 
-Ambiguous concatenation under a hash is what TSSHOCK (Verichains, 2023) exploited. Here every hash input
-carries its tag, the number of its fields and the length of each; every record is read by a strict reader that
-accepts exactly one byte string. Integers are unsigned and big-endian.
+TSSHOCK (Verichains, 2023) exploited ambiguous concatenation under a hash. Here every hash input contains its
+tag, the number of its fields and the length of each field. Every record is parsed by a strict reader that
+accepts exactly one encoding of each value. Integers are unsigned and big-endian.
 """
 
 import hashlib
@@ -17,16 +17,19 @@ HASH_SIZE = 32
 
 
 def encode_fields(tag: str, *fields: bytes) -> bytes:
-    """u16 length of tag, tag, u32 count, then u32 length and bytes of each field: injective in (tag,
-    fields).
+    """Encode a tag and its fields injectively.
+
+    The layout is the u16 length of the tag, the tag, the u32 number of fields, and then the u32 length and
+    the bytes of each field.
     """
     return encode_first(tag, len(fields), *fields)
 
 
 def encode_first(tag: str, count: int, *fields: bytes) -> bytes:
-    """What `encode_fields` gives for `count` fields, up to the end of these first ones.
+    """Return the prefix of an `encode_fields` result that has `count` fields and begins with `fields`.
 
-    A loop over many hashes encodes once what they have in common, and adds each further `encode_field`.
+    A loop over many hashes encodes their common prefix once, and appends each remaining field with
+    `encode_field`.
     """
     name = tag.encode("ascii")
     parts = [len(name).to_bytes(2, "big"), name, count.to_bytes(4, "big")]
@@ -37,19 +40,19 @@ def encode_first(tag: str, count: int, *fields: bytes) -> bytes:
 
 
 def encode_field(field: bytes) -> bytes:
-    """One field as `encode_fields` has it."""
+    """Encode a single field with its length, as `encode_fields` does."""
     return len(field).to_bytes(4, "big") + field
 
 
 def tagged_hash(tag: str, *fields: bytes) -> bytes:
-    """SHA-256 (32 bytes) of `encode_fields(tag, *fields)`."""
+    """Return the SHA-256 hash (32 bytes) of `encode_fields(tag, *fields)`."""
     return hashlib.sha256(encode_fields(tag, *fields)).digest()
 
 
 class Writer:
-    """Builds a record; each method returns the writer.
+    """A builder for binary records, whose methods can be chained.
 
-    Raises EncodingError for what its reader would refuse.
+    The methods raise `EncodingError` for any value that `Reader` would reject.
     """
 
     def __init__(self) -> None:
@@ -74,25 +77,28 @@ class Writer:
         return self.unsigned(value, 8, field)
 
     def fixed(self, data: bytes, size: int, field: str = "bytes") -> "Writer":
+        """Append exactly `size` bytes, without a length prefix."""
         if len(data) != size:
             raise EncodingError(field, f"must be {size} bytes")
         self._parts.append(data)
         return self
 
     def variable(self, data: bytes, limit: int, field: str = "bytes") -> "Writer":
-        """u32 length and at most `limit` bytes."""
+        """Append at most `limit` bytes, preceded by their u32 length."""
         if len(data) > limit:
             raise EncodingError(field, f"longer than {limit} bytes")
         return self.u32(len(data)).fixed(data, len(data), field)
 
     def text(self, value: str, limit: int, field: str = "text") -> "Writer":
-        """Printable ASCII of at most `limit` characters."""
+        """Append at most `limit` printable ASCII characters, preceded by their u32 length."""
         if not (value.isascii() and value.isprintable()):
             raise EncodingError(field, "not printable ASCII")
         return self.variable(value.encode("ascii"), limit, field)
 
     def vector(self, items: Iterable[bytes], count: int, size: int, field: str = "vector") -> "Writer":
-        """Exactly `count` items of `size` bytes; the count is implied by the context and is not written."""
+        """Append exactly `count` items of `size` bytes. The count follows from the context and is not
+        written.
+        """
         listed = list(items)
         if len(listed) != count:
             raise EncodingError(field, f"must have {count} items")
@@ -101,13 +107,14 @@ class Writer:
         return self
 
     def done(self) -> bytes:
+        """Return the encoded record."""
         return b"".join(self._parts)
 
 
 class Reader:
-    """Reads a record strictly.
+    """A strict parser for the binary records that `Writer` builds.
 
-    Every method raises EncodingError that names `field`; lengths are checked before any loop.
+    Every method raises an `EncodingError` that names `field`. Lengths are checked before any loop.
     """
 
     def __init__(self, data: bytes, limit: int) -> None:
@@ -142,6 +149,7 @@ class Reader:
         return self.unsigned(8, field)
 
     def variable(self, limit: int, field: str = "bytes") -> bytes:
+        """Read a u32 length, which must not exceed `limit`, and that many bytes."""
         size = self.u32(field)
         if size > limit:
             raise EncodingError(field, f"longer than {limit} bytes")
@@ -158,17 +166,18 @@ class Reader:
         return value
 
     def vector(self, count: int, size: int, field: str = "vector") -> tuple[bytes, ...]:
-        """Exactly `count` items of `size` bytes."""
+        """Read exactly `count` items of `size` bytes."""
         data = self.fixed(count * size, field)
         return tuple(data[at : at + size] for at in range(0, len(data), size))
 
     def end(self) -> None:
+        """Raise `EncodingError` if any bytes are left."""
         if self._at != len(self._data):
             raise EncodingError("record", "has bytes after its end")
 
 
 def parse_record(data: bytes, limit: int, read: Callable[[Reader], T]) -> T:
-    """Read one whole record: `read` must consume all of `data`."""
+    """Parse a record of at most `limit` bytes with `read`, which must consume all of `data`."""
     reader = Reader(data, limit)
     value = read(reader)
     reader.end()

@@ -1,22 +1,22 @@
-"""What can go wrong, and whom to blame.
+"""The exceptions of the MPC protocols, and the blame that they assign.
 
-The ladder follows ChillDKG: a participant who is proved faulty; a participant or the coordinator, when only
-one of the two can have done it; nobody who can be named. Every error has a stable `code`; no message ever
-contains a secret.
+The levels of blame follow ChillDKG: a participant that is proved faulty; a participant or the coordinator, if
+the fault is one of theirs; or nobody who can be identified. Every exception has a stable `code`, and no
+message ever contains a secret.
 """
 
-# Code: a participant has seen other messages than the others.
+# The error code for a participant that has seen different messages than the others.
 ECHO_MISMATCH = "echo_mismatch"
 
 
 class MPCError(Exception):
-    """Base of all errors of this package; `code` is stable and fit for a database or an API."""
+    """The base class of this package's exceptions. `code` is stable and suits a database or an API."""
 
     code = "mpc_error"
 
 
 class InvalidParameters(MPCError):
-    """The caller passed something unusable; `field` names it."""
+    """The caller passed an invalid argument, which `field` names."""
 
     code = "invalid_parameters"
 
@@ -27,7 +27,7 @@ class InvalidParameters(MPCError):
 
 
 class EncodingError(MPCError):
-    """Bytes that are not the one encoding of a record; `field` names the part at fault."""
+    """The bytes are not the canonical encoding of a record. `field` names the invalid part."""
 
     code = "bad_encoding"
 
@@ -38,37 +38,37 @@ class EncodingError(MPCError):
 
 
 class InvalidPoint(EncodingError):
-    """Not the canonical encoding of an element of the prime-order group other than the neutral one."""
+    """The bytes do not canonically encode an element of the prime-order group other than the identity."""
 
     code = "invalid_point"
 
 
 class InvalidScalar(EncodingError):
-    """Not the canonical encoding of an integer in [1, order - 1]. Never carries the value."""
+    """The bytes do not canonically encode an integer in [1, order - 1]. The value is never included."""
 
     code = "invalid_scalar"
 
 
 class PointAtInfinity(MPCError):
-    """A sum of points is the neutral element, which no valid run produces (probability about 2^-252)."""
+    """A sum of points is the identity, which in an honest run has a probability of about 2^-252."""
 
     code = "point_at_infinity"
 
 
 class DecryptionFailed(MPCError):
-    """A sealed message does not open under this key and context."""
+    """An encrypted message does not authenticate under this key and context."""
 
     code = "decryption_failed"
 
 
 class RefreshNeeded(MPCError):
-    """This share set lacks what its holders need for threshold ECDSA; a Refresh makes a set that has it."""
+    """The share set lacks the pairwise setup for threshold ECDSA. A Refresh creates a set that has it."""
 
     code = "refresh_needed"
 
 
 class InvalidCertificate(MPCError):
-    """A certificate, statement or key share that contradicts itself or lacks a valid signature."""
+    """A certificate, statement or key share is inconsistent or lacks a valid signature."""
 
     code = "invalid_certificate"
 
@@ -79,13 +79,13 @@ class InvalidCertificate(MPCError):
 
 
 class WrongState(MPCError):
-    """A call that the machine's round does not allow, or stored state that belongs to another session."""
+    """The machine's round does not allow this method, or the stored state belongs to another session."""
 
     code = "wrong_state"
 
 
 class ProtocolAbort(MPCError):
-    """The run must end. `index` is the participant at fault or under suspicion (0: nobody in particular)."""
+    """The protocol run must abort. `index` is the faulty or suspected participant, or 0 if there is none."""
 
     def __init__(self, index: int, code: str, detail: str) -> None:
         super().__init__(f"participant {index}: {code}: {detail}" if index else f"{code}: {detail}")
@@ -95,11 +95,11 @@ class ProtocolAbort(MPCError):
 
 
 class FaultyParticipant(ProtocolAbort):
-    """Participant `index` broke the protocol; its own signed messages prove it."""
+    """Participant `index` violated the protocol, as its own signed messages prove."""
 
 
 class MalformedMessage(FaultyParticipant):
-    """Participant `index` signed a body that is no message of its round; `field` is the part at fault."""
+    """Participant `index` signed a message that cannot be parsed. `field` names the invalid part."""
 
     def __init__(self, index: int, field: str, detail: str) -> None:
         super().__init__(index, "malformed_message", f"{field}: {detail}")
@@ -107,17 +107,18 @@ class MalformedMessage(FaultyParticipant):
 
 
 class BannedParticipant(FaultyParticipant):
-    """Participant `index` failed a check of an oblivious transfer or of a product made from one.
+    """Participant `index` failed a consistency check of an oblivious transfer or of a product.
 
-    Every such failure can teach it a bit of a secret that later sessions use again, so this pair of holders
-    must not sign together until a new epoch gives it new transfers (R31).
+    Each such failure can leak one bit of a secret that later sessions reuse. So these two holders must not
+    sign together until a new epoch gives them new base transfers (R31).
     """
 
 
 class TwoAnnouncements(FaultyParticipant):
-    """Participant `index` told two signers different things.
+    """Participant `index` equivocated by sending different announcements to two signers.
 
-    signed: both, each with its signature: they prove it to everybody (mpc.ecdsa_messages).
+    `signed` holds both announcements with their signatures, which proves the fault to anyone
+    (`mpc.ecdsa_messages`).
     """
 
     def __init__(self, index: int, signed: tuple[bytes, bytes]) -> None:
@@ -126,11 +127,14 @@ class TwoAnnouncements(FaultyParticipant):
 
 
 class FaultyParticipantOrCoordinator(ProtocolAbort):
-    """Participant `index` equivocates or was shown something else; both signed copies decide."""
+    """Participant `index` equivocated, or the coordinator showed it different messages.
+
+    Comparing both signed copies of the messages decides which is the case.
+    """
 
 
 class UnknownFault(ProtocolAbort):
-    """The result is unusable and no single participant can be blamed for it."""
+    """The result is unusable, and no single participant can be blamed."""
 
     def __init__(self, code: str, detail: str) -> None:
         super().__init__(0, code, detail)

@@ -1,7 +1,8 @@
-"""Export: holders seal their shares for one recipient, who alone puts the private keys together.
+"""Key export: holders encrypt their shares to one recipient, who alone reconstructs the private keys.
 
-One message from each of t holders, and no answer: whatever the recipient must check is in the statement of
-the set. Whoever carries the messages sees ciphertexts for a key that the holders approved (N20).
+Each of t holders sends one message and gets no response, because the share set's statement contains
+everything that the recipient must check. A relay sees only ciphertexts for a key that the holders approved
+(N20).
 """
 
 from collections.abc import Callable, Mapping
@@ -22,10 +23,11 @@ from mpc.xpub import ExtendedPublicKey
 
 @dataclass(frozen=True)
 class ExportContext:
-    """What the holders agreed to.
+    """The parameters of an export that the holders approved.
 
-    domain: authority domain (R2); digest: of the intent, 32 bytes; certificate_hash: of the set, 32 bytes;
-    recipient: X25519 public key, 32 bytes; curves: whose keys go out, in the set's order.
+    `domain` is the authority domain (R2). `digest` is the intent's digest, `certificate_hash` identifies the
+    share set, and `recipient` is an X25519 public key; each has 32 bytes. `curves` names the curves whose
+    keys are exported, in the share set's order.
     """
 
     domain: str
@@ -36,12 +38,12 @@ class ExportContext:
 
     @classmethod
     def of(cls, session: SigningContext, curves: tuple[str, ...]) -> "ExportContext":
-        """Of a session whose one item is the recipient's key."""
+        """Build the export context from a signing context whose only item is the recipient's public key."""
         recipient = session.items[0].message
         return cls(session.domain, session.digest, session.certificate_hash, recipient, curves)
 
     def check_set(self, statement: Statement) -> None:
-        """Is this the share set that is exported? Raises InvalidParameters."""
+        """Check that `statement` describes the share set that is exported. Raises `InvalidParameters`."""
         if (self.certificate_hash, self.domain) != (statement.certificate_hash(), statement.context.domain):
             raise InvalidParameters("certificate_hash", "is another share set's")
         if not self.curves or self.curves != tuple(
@@ -50,7 +52,7 @@ class ExportContext:
             raise InvalidParameters("curves", "must be some of the set's, in its order")
 
     def sealing_context(self, index: int) -> bytes:
-        """What the sealed shares of holder `index` are bound to."""
+        """Return the associated data to which the encrypted shares of holder `index` are bound."""
         curves = (name.encode() for name in self.curves)
         return encode_fields(
             "quorate/export/v1",
@@ -64,7 +66,7 @@ class ExportContext:
 
 @dataclass
 class Exporting:
-    """One holder's part in a session that exports; see mpc.signing.SigningMachine. Make one with `start`."""
+    """One holder's state machine for an export (see `mpc.signing.SigningMachine`). Create it with `start`."""
 
     context: SigningContext
     index: int
@@ -74,7 +76,9 @@ class Exporting:
     def start(
         cls, context: SigningContext, index: int, share: KeyShare, random: Callable[[int], bytes]
     ) -> "tuple[Exporting, SigningStep]":
-        """Seal all shares for the recipient. Raises InvalidParameters."""
+        """Return the machine and a step with all shares encrypted to the recipient. Raises
+        `InvalidParameters`.
+        """
         context.check_set(share.statement)
         if index != share.index or index not in context.indices:
             raise InvalidParameters("index", "must be the share's, and a participant's")
@@ -87,7 +91,9 @@ class Exporting:
         return self.round > 0
 
     def receive(self, bodies: Mapping[int, bytes]) -> SigningStep:
-        """The others' messages say nothing to a holder: only the recipient can open them."""
+        """Finish the session. The other holders' messages are ignored, since only the recipient can read
+        them.
+        """
         if self.finished or set(bodies) != set(self.context.others(self.index)):
             raise WrongState("the session is over, or these are not the bodies of all others")
         self.round = 1
@@ -95,10 +101,10 @@ class Exporting:
 
 
 def seal_shares(context: ExportContext, share: KeyShare, ephemeral: bytes) -> bytes:
-    """This holder's message for the recipient.
+    """Encrypt this holder's shares to the recipient and return the message.
 
-    ephemeral: 32 random bytes, the X25519 private key of this message only. Raises InvalidParameters;
-    InvalidPoint for a recipient's key of small order.
+    `ephemeral` is 32 random bytes that serve as the X25519 private key of this message only. Raises
+    `InvalidParameters`, or `InvalidPoint` if the recipient's key has small order.
     """
     context.check_set(share.statement)
     plaintext = b"".join(share.secret_share(name) for name in context.curves)
@@ -108,17 +114,19 @@ def seal_shares(context: ExportContext, share: KeyShare, ephemeral: bytes) -> by
 def open_export(
     context: ExportContext, statement: Statement, private_key: bytes, sealed: Mapping[int, bytes]
 ) -> tuple[ExtendedPrivateKey, ...]:
-    """The root private key of each exported curve.
+    """Decrypt the holders' shares and reconstruct the root private key of each exported curve.
 
-    private_key: the recipient's; sealed: messages by holder's index, at least t. Nothing is returned unless
-    every share is the certified one and every key fits its public key. Raises FaultyParticipant bad_share,
-    InvalidParameters, InvalidCertificate.
+    `private_key` is the recipient's key. `sealed` holds at least t messages, by holder index. Keys are
+    returned only if every share matches its certified public share and every key matches its public key.
+    Raises `FaultyParticipant` with the code "bad_share", `InvalidParameters` or `InvalidCertificate`.
     """
     context.check_set(statement)
     shares = {index: _open(context, index, private_key, message) for index, message in sealed.items()}
     keys = []
     for at, name in enumerate(context.curves):
-        secret = reconstruct(statement, name, {index: each[at] for index, each in shares.items()})
+        secret = reconstruct(
+            statement, name, {index: holder_shares[at] for index, holder_shares in shares.items()}
+        )
         result = statement.result(name)
         keys.append(ExtendedPrivateKey(ExtendedPublicKey(name, result.root_key, result.chain_code), secret))
     return tuple(keys)

@@ -1,10 +1,10 @@
-"""FROST: two rounds of broadcast bodies for a whole batch, the same for BIP340 and Ed25519.
+"""The two-round FROST signing protocol for a batch of items, shared by BIP340 and Ed25519.
 
-    round 0  a public nonce for each item
-    round 1  the hash of all bodies of round 0, then a partial signature for each item
+    round 0  broadcast  a public nonce for each item
+    round 1  broadcast  the hash of all bodies of round 0, then a partial signature for each item
 
-The hash makes blame sound: without it a signer could show two nonces to two others, one of whom would then
-look guilty of a bad partial signature.
+The hash makes blame sound. Without it, a signer could send different nonces to two other signers, and one of
+them would then appear to have sent an invalid partial signature.
 """
 
 import secrets
@@ -34,16 +34,16 @@ RANDOM_SIZE = 32
 
 @dataclass
 class Frost:
-    """One signer's run; see mpc.signing.SigningMachine. Make one with `start`."""
+    """One signer's state machine for FROST (see `mpc.signing.SigningMachine`). Create it with `start`."""
 
     context: SigningContext
     index: int
     round: int
-    # One for each item.
+    # Each of these three tuples has one entry for each item.
     _secshares: tuple[bytes, ...] = field(repr=False)
     _items: tuple[FrostItem, ...] = field(repr=False)
     _secnonces: tuple[bytearray, ...] = field(repr=False)
-    # The own body of the current round.
+    # The body that this signer sent in the current round.
     _body: bytes = field(repr=False)
     _sessions: tuple[FrostSession, ...] = field(repr=False, default=())
     _echo: bytes = b""
@@ -57,7 +57,10 @@ class Frost:
         *,
         random: Callable[[int], bytes] = secrets.token_bytes,
     ) -> "tuple[Frost, SigningStep]":
-        """Begin as signer `index`. random: n -> n bytes from a CSPRNG. Raises InvalidParameters."""
+        """Start signing as signer `index`, and return the machine and the step with its public nonces.
+
+        `random(n)` returns n bytes from a CSPRNG. Raises `InvalidParameters`.
+        """
         context.check_set(share.statement)
         if index != share.index or index not in context.indices:
             raise InvalidParameters("index", "must be the share's, and a signer's")
@@ -74,22 +77,23 @@ class Frost:
 
     @property
     def finished(self) -> bool:
-        """True once a step carried the signatures, or the session failed."""
+        """Return whether a step has delivered the signatures or the session has failed."""
         return self.round == FINISHED
 
     def receive(self, bodies: Mapping[int, bytes]) -> SigningStep:
-        """Take all others' bodies of `round`; see mpc.signing.SigningMachine."""
+        """Process the other signers' bodies for `round` (see `mpc.signing.SigningMachine`)."""
         if self.finished:
             raise WrongState("the session is over")
         if set(bodies) != set(self.context.others(self.index)):
             raise InvalidParameters("bodies", "must be those of all other signers")
-        everyones = {**bodies, self.index: self._body}
-        # Whatever happens now, these nonces serve this one call (tests 60 and 65).
+        all_bodies = {**bodies, self.index: self._body}
+        # The nonces are removed before they are used, so that no failure allows their reuse (tests 60 and
+        # 65).
         number, secnonces = self.round, self._secnonces
         self.round, self._secnonces = FINISHED, ()
         if number == ROUND_SIGNATURES:
-            return SigningStep(signatures=_aggregate(self.context, self._echo, self._sessions, everyones))
-        self._echo, self._sessions = _open(self.context, self._items, everyones)
+            return SigningStep(signatures=_aggregate(self.context, self._echo, self._sessions, all_bodies))
+        self._echo, self._sessions = _open(self.context, self._items, all_bodies)
         self._body = self._echo + b"".join(
             session.sign(self.index, secshare, secnonce)
             for session, secshare, secnonce in zip(self._sessions, self._secshares, secnonces, strict=True)
@@ -101,7 +105,7 @@ class Frost:
 def combine(
     context: SigningContext, statement: Statement, transcript: Mapping[int, Mapping[int, bytes]]
 ) -> tuple[Signature, ...]:
-    """What every signer's machine ends with, from the public bodies: see mpc.schemes.combine."""
+    """Compute the verified signatures from the public transcript (see `mpc.schemes.combine`)."""
     echo, sessions = _open(context, _items(context, statement), transcript[ROUND_NONCES])
     return _aggregate(context, echo, sessions, transcript[ROUND_SIGNATURES])
 
@@ -113,14 +117,14 @@ def _items(context: SigningContext, statement: Statement) -> tuple[FrostItem, ..
 def _open(
     context: SigningContext, items: tuple[FrostItem, ...], bodies: Mapping[int, bytes]
 ) -> tuple[bytes, tuple[FrostSession, ...]]:
-    """(hash of round 0, a session for each item)."""
+    """Parse the public nonces of round 0, and return the hash of that round and a session for each item."""
     pubnonces = {
         index: _split(index, "pubnonces", bodies[index], [item.pubnonce_size for item in items])
         for index in context.indices
     }
     echo = tagged_hash("quorate/frost-echo/v1", context.session_id(), *(bodies[i] for i in context.indices))
     return echo, tuple(
-        item.session({index: each[number] for index, each in pubnonces.items()})
+        item.session({index: signer_nonces[number] for index, signer_nonces in pubnonces.items()})
         for number, item in enumerate(items)
     )
 
@@ -128,19 +132,21 @@ def _open(
 def _aggregate(
     context: SigningContext, echo: bytes, sessions: tuple[FrostSession, ...], bodies: Mapping[int, bytes]
 ) -> tuple[Signature, ...]:
+    """Check the echoes of round 1 and aggregate its partial signatures into one signature for each item."""
     psigs = {}
     for index in context.indices:
-        seen, listed = bodies[index][:HASH_SIZE], bodies[index][HASH_SIZE:]
-        psigs[index] = _split(index, "psigs", listed, [SCALAR_SIZE] * len(sessions))
-        if seen != echo:
+        echoed, encoded = bodies[index][:HASH_SIZE], bodies[index][HASH_SIZE:]
+        psigs[index] = _split(index, "psigs", encoded, [SCALAR_SIZE] * len(sessions))
+        if echoed != echo:
             raise FaultyParticipantOrCoordinator(index, ECHO_MISMATCH, "has seen other nonces")
     return tuple(
-        session.aggregate({index: each[number] for index, each in psigs.items()})
+        session.aggregate({index: signer_psigs[number] for index, signer_psigs in psigs.items()})
         for number, session in enumerate(sessions)
     )
 
 
 def _split(index: int, name: str, body: bytes, sizes: Sequence[int]) -> tuple[bytes, ...]:
+    """Split the `body` from signer `index` into parts of the given sizes. Raises `MalformedMessage`."""
     try:
         return parse_record(
             body, sum(sizes), lambda reader: tuple(reader.fixed(size, name) for size in sizes)

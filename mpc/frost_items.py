@@ -1,7 +1,8 @@
-"""One item of a batch under both kinds of FROST: the functions of BIP 445 and RFC 9591 behind one interface.
+"""Adapters that put BIP 445 and RFC 9591 behind one interface for signing a single item with FROST.
 
-Signers are called by their index here, 1..n; BIP 445's id is one less. To BIP 445 a child key is a plain
-tweak of the root; RFC 9591 knows no tweaks, so each share moves by the scalar that leads to the child.
+Signers are identified here by their index, 1..n; the BIP 445 id is the index minus one. In BIP 445 a child
+key is a plain tweak of the root key. RFC 9591 has no tweaks, so the scalar that leads to the child key is
+added to each share instead.
 """
 
 from abc import ABC, abstractmethod
@@ -19,30 +20,33 @@ from mpc.signing import SCHEMES, SIGN_BIP340, Item, Signature, SigningContext, T
 
 
 class FrostSession(ABC):
-    """An item once all public nonces are known."""
+    """The FROST signing session of one item, after all public nonces are known."""
 
     public_key: bytes
 
     @abstractmethod
     def sign(self, index: int, secshare: bytes, secnonce: bytearray) -> bytes:
-        """This signer's partial signature, 32 bytes. Spends secnonce."""
+        """Return this signer's 32-byte partial signature, and overwrite `secnonce` with zeros."""
 
     @abstractmethod
     def is_good(self, index: int, psig: bytes) -> bool:
-        """Is this the partial signature that signer `index` owes?"""
+        """Return whether `psig` is a valid partial signature of signer `index`."""
 
     @abstractmethod
     def _sum(self, psigs: Mapping[int, bytes]) -> bytes:
-        """What should be the signature, 64 bytes. Raises EncodingError for a part out of range."""
+        """Add the partial signatures to an unverified signature. Raises `EncodingError` if one is out of
+        range.
+        """
 
     @abstractmethod
     def _verifies(self, signature: bytes) -> bool:
-        """Does the library's verifier accept it?"""
+        """Return whether the scheme's standard verifier accepts `signature`."""
 
     def aggregate(self, psigs: Mapping[int, bytes]) -> Signature:
-        """The verified signature. Only where there is none each part is checked, to name who cheated.
+        """Aggregate the partial signatures and return the verified signature.
 
-        Raises FaultyParticipant.
+        The partial signatures are verified individually only if the result is invalid, to identify the
+        cheating signer. Raises `FaultyParticipant`.
         """
         try:
             signature = self._sum(psigs)
@@ -57,7 +61,11 @@ class FrostSession(ABC):
 
 
 class FrostItem(ABC):
-    """An item before the first round. pubnonce_size: bytes; own_pubnonce: what `nonce_gen` gave."""
+    """One item to sign with FROST, before the first round.
+
+    `pubnonce_size` is the size of a public nonce in bytes. `own_pubnonce` is the public nonce that
+    `nonce_gen` returned.
+    """
 
     curve: Curve
     pubnonce_size: int
@@ -65,15 +73,18 @@ class FrostItem(ABC):
 
     @abstractmethod
     def nonce_gen(self, index: int, secshare: bytes, rand: bytes, extra_in: bytes) -> tuple[bytearray, bytes]:
-        """A new (secret nonce, public nonce). rand: 32 random bytes; extra_in: what it will be used for."""
+        """Generate a nonce and return (secret nonce, public nonce).
+
+        `rand` has 32 random bytes, and `extra_in` identifies the nonce's session and item.
+        """
 
     @abstractmethod
     def session(self, pubnonces: Mapping[int, bytes]) -> FrostSession:
-        """Raises MalformedMessage for a public nonce that is none."""
+        """Start the session from all public nonces. Raises `MalformedMessage` for an invalid nonce."""
 
 
 def frost_items(context: SigningContext, statement: Statement) -> tuple[FrostItem, ...]:
-    """The context's items, in order."""
+    """Return a `FrostItem` for each item of the context, in order."""
     result = statement.result(context.curve.name)
     pubshares = {index: result.public_shares[index - 1] for index in context.indices}
     if context.protocol != SIGN_BIP340:
@@ -92,7 +103,8 @@ def frost_items(context: SigningContext, statement: Statement) -> tuple[FrostIte
 
 # ---------------------------------------------------------------------------------------- BIP 445
 
-# Public, and the same whenever these holders of a set sign: validated once.
+# The signers context is public and depends only on the share set and the signers, so it is validated once and
+# cached.
 _signers_context = lru_cache(maxsize=256)(bip445.SignersContext)
 
 
@@ -132,9 +144,9 @@ class _Bip340Session(FrostSession):
 
     def is_good(self, index: int, psig: bytes) -> bool:
         item = self._item
-        place = item.signers_ctx.ids.index(index - 1)
+        position = item.signers_ctx.ids.index(index - 1)
         return bip445.partial_sig_verify(
-            psig, self._pubnonces, item.signers_ctx, item.tweaks, item.message, place
+            psig, self._pubnonces, item.signers_ctx, item.tweaks, item.message, position
         )
 
     def _sum(self, psigs: Mapping[int, bytes]) -> bytes:
@@ -156,7 +168,8 @@ class _Ed25519Item(FrostItem):
         self._pubshares, self.message = pubshares, item.message
 
     def nonce_gen(self, index: int, secshare: bytes, rand: bytes, extra_in: bytes) -> tuple[bytearray, bytes]:
-        # The RFC mixes in the share only; what BIP 445 mixes in besides goes into the random bytes.
+        # The RFC mixes only the share into the nonce. The further inputs of BIP 445 are hashed into the
+        # random bytes.
         hiding, binding = (
             tagged_hash("quorate/ed25519-nonce/v1", rand, which, extra_in, self.message)
             for which in (b"hiding", b"binding")
@@ -169,11 +182,11 @@ class _Ed25519Item(FrostItem):
         return _Ed25519Session(self, pubnonces)
 
     def move_share(self, secshare: bytes) -> bytes:
-        """The signer's share of the child key."""
+        """Return the signer's secret share of the child key."""
         return secshare if self._to_child is None else ED25519.scalar_add(secshare, self._to_child)
 
     def public_share(self, index: int) -> Point:
-        """The signer's public share of the child key."""
+        """Return the public share of the child key for signer `index`."""
         root = ED25519.parse_point(self._pubshares[index])
         return root if self._to_child is None else ED25519.add(root, ED25519.base_multiply(self._to_child))
 
@@ -182,22 +195,25 @@ class _Ed25519Session(FrostSession):
     def __init__(self, item: _Ed25519Item, pubnonces: Mapping[int, bytes]) -> None:
         self._item = item
         self.public_key = item.group_public_key.encoded
-        commitment_list = {index: self._commitment(index, each) for index, each in pubnonces.items()}
+        commitment_list = {index: self._commitment(index, pubnonce) for index, pubnonce in pubnonces.items()}
         self._package = rfc9591.SigningPackage(item.group_public_key, item.message, commitment_list)
         try:
             _ = self._package.group_commitment
         except PointAtInfinity:
-            # Or libsodium has refused to multiply a binding nonce: whose?
+            # The error can also mean that libsodium rejected a binding nonce. In that case, blame its sender.
             for index, commitment in commitment_list.items():
                 _parse_nonce(index, commitment.binding.encoded)
             raise UnknownFault("point_at_infinity", "the nonces cancel out") from None
 
     def _commitment(self, index: int, pubnonce: bytes) -> rfc9591.Commitment:
-        """Valid only once the group commitment is made: for that libsodium multiplies the binding nonce, and
-        checks it first as `parse_point` does."""
+        """Parse a signer's public nonce, leaving its binding point unvalidated for now.
+
+        libsodium validates that point, as `parse_point` would, when it multiplies it for the group
+        commitment.
+        """
         hiding, binding = pubnonce[: ED25519.point_size], pubnonce[ED25519.point_size :]
-        own = pubnonce == self._item.own_pubnonce
-        return rfc9591.Commitment(Point(hiding) if own else _parse_nonce(index, hiding), Point(binding))
+        is_own = pubnonce == self._item.own_pubnonce
+        return rfc9591.Commitment(Point(hiding) if is_own else _parse_nonce(index, hiding), Point(binding))
 
     def sign(self, index: int, secshare: bytes, secnonce: bytearray) -> bytes:
         return rfc9591.sign(index, self._item.move_share(secshare), secnonce, self._package)
@@ -216,5 +232,5 @@ def _parse_nonce(index: int, encoded: bytes) -> Point:
     try:
         return ED25519.parse_point(encoded)
     except EncodingError as error:
-        # Test 63: the identity, small order, or another encoding of a point.
+        # The nonce is the identity, has small order, or is not canonically encoded (test 63).
         raise MalformedMessage(index, "pubnonce", error.detail) from None

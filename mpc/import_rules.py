@@ -1,8 +1,8 @@
-"""The rules of import/1: one dealer, who has a whole private key, shares it out.
+"""The dealing rules for key import (import/1), in which a single dealer shares an existing private key.
 
-Everything else is a KeyGen: the dealer proves that it knows the key, everybody checks its share, and all sign
-the certificate. The dealer knew the key before and still does, so a Refresh does not take it away from it
-(docs/share-sets.md).
+Everything else works as in a KeyGen: the dealer proves that it knows the key, every receiver verifies its
+share, and all participants sign the certificate. The dealer still knows the key afterwards, and a Refresh
+does not change that (docs/share-sets.md).
 """
 
 from collections.abc import Mapping, Sequence
@@ -17,9 +17,10 @@ from mpc.session import SessionContext
 
 
 class AnnouncedKey(NamedTuple):
-    """The key that an import must end with.
+    """The public key that an import must produce on one curve.
 
-    root_key: encoded point; chain_code: 32 bytes, or empty: then everybody's nonces make one, as in KeyGen.
+    `root_key` is an encoded point. `chain_code` has 32 bytes. If it is empty, a chain code is derived from
+    all participants' nonces, as in a KeyGen.
     """
 
     curve: str
@@ -28,8 +29,10 @@ class AnnouncedKey(NamedTuple):
 
 
 class ImportRules(KeyGenRules):
-    """See mpc.dealing_rules.Rules. announced: one key for each curve in order, or none. Raises
-    InvalidParameters.
+    """The `mpc.dealing_rules.Rules` of an import.
+
+    `announced` is empty or has one key for each curve, in order. Otherwise the constructor raises
+    `InvalidParameters`.
     """
 
     def __init__(self, context: SessionContext, announced: Sequence[AnnouncedKey]) -> None:
@@ -41,23 +44,26 @@ class ImportRules(KeyGenRules):
     def check_deal(self, ssid: bytes, index: int, deal: Deal) -> None:
         super().check_deal(ssid, index, deal)
         receivers = self._context.receivers
-        for name, each in zip(self._context.curves, deal.curves, strict=True):
-            # Test 54.
-            if name in self._announced and each.commitment[0].encoded != self._announced[name].root_key:
+        for name, curve_deal in zip(self._context.curves, deal.curves, strict=True):
+            # The dealer must share the key that was announced (test 54).
+            if name in self._announced and curve_deal.commitment[0].encoded != self._announced[name].root_key:
                 raise FaultyParticipant(index, "foreign_constant", f"{name}: is not the announced key")
-            if self._context.threshold > 1 and _shows_the_key(curve_named(name), each.commitment, receivers):
+            if self._context.threshold > 1 and _shows_the_key(
+                curve_named(name), curve_deal.commitment, receivers
+            ):
                 detail = f"{name}: two shares are equal, or one is the private key itself"
                 raise FaultyParticipant(index, "degenerate_sharing", detail)
 
     def chain_code(self, curve: Curve, root: Point, ssid: bytes, deals: Mapping[int, Deal]) -> bytes:
-        given = self._announced[curve.name].chain_code if self._announced else b""
-        return given or super().chain_code(curve, root, ssid, deals)
+        announced_code = self._announced[curve.name].chain_code if self._announced else b""
+        return announced_code or super().chain_code(curve, root, ssid, deals)
 
 
 def _shows_the_key(curve: Curve, commitment: Sequence[Point], receivers: int) -> bool:
-    """Whether fewer holders than the threshold says could have the key, or make it from what they hold.
+    """Return whether the sharing is so weak that fewer than t holders could have or compute the key.
 
-    One dealer chooses the whole polynomial here; a random one is never like that.
+    This is the case if a share is zero, equals another share, or equals the key. An import needs this check
+    because one dealer chooses the whole polynomial; a random polynomial passes it.
     """
     try:
         shares = public_shares(curve, commitment, receivers)
@@ -69,7 +75,10 @@ def _shows_the_key(curve: Curve, commitment: Sequence[Point], receivers: int) ->
 def check_imported(
     context: SessionContext, announced: Sequence[AnnouncedKey], private_keys: Sequence[bytes]
 ) -> None:
-    """Can the dealer deal these scalars? Raises InvalidParameters before it says anything (tests 52, 54)."""
+    """Check that `private_keys` are valid scalars that match the announced keys.
+
+    Raises `InvalidParameters`, before the dealer has sent any message (tests 52, 54).
+    """
     if len(private_keys) != len(context.curves):
         raise InvalidParameters("imported", "must be one private key for each curve")
     for at, name in enumerate(context.curves):

@@ -41,6 +41,7 @@ def items(context: SigningContext, statement: Statement) -> tuple[FrostItem, ...
 
 
 def _bound(digest: bytes) -> bytes:
+    """Return the hash that binds a key proof to the intent with this `digest`."""
     return tagged_hash("quorate/key-proof/v1", digest)
 
 
@@ -71,9 +72,13 @@ class _Session(FrostSession):
         curve, self.public_key = item.curve, item.result.root_key
         self._root, self._bound = curve.parse_point(self.public_key), _bound(item.context.digest)
         # The session id covers the digest, the share set and the signers.
-        everything = (item.context.session_id(), self.public_key, *(pubnonces[i] for i in sorted(pubnonces)))
+        binding_inputs = (
+            item.context.session_id(),
+            self.public_key,
+            *(pubnonces[i] for i in sorted(pubnonces)),
+        )
         self._binding = {
-            index: _scalar(curve, "quorate/key-proof-binding/v1", index.to_bytes(2, "big"), *everything)
+            index: _scalar(curve, "quorate/key-proof-binding/v1", index.to_bytes(2, "big"), *binding_inputs)
             for index in pubnonces
         }
         try:
@@ -84,6 +89,7 @@ class _Session(FrostSession):
         self._challenge = pop.challenge(curve, self._bound, _GROUP, self._root, self._nonce)
 
     def _commitment(self, index: int, pubnonce: bytes) -> Point:
+        """Return the signer's nonce commitment: its hiding point plus its weighted binding point."""
         curve = self._curve
         try:
             hiding = curve.parse_point(pubnonce[: curve.point_size])
@@ -107,8 +113,8 @@ class _Session(FrostSession):
         curve = self._curve
         share = curve.parse_point(self._item.result.public_shares[index - 1])
         try:
-            owed = curve.add(self._commitments[index], curve.multiply(share, self._weight(index)))
-            return curve.base_multiply(curve.parse_scalar(psig)) == owed
+            expected = curve.add(self._commitments[index], curve.multiply(share, self._weight(index)))
+            return curve.base_multiply(curve.parse_scalar(psig)) == expected
         except (EncodingError, PointAtInfinity):
             return False
 

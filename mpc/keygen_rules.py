@@ -1,4 +1,7 @@
-"""The rules of keygen/1: everybody deals a fresh constant, and the sum of all is the new key."""
+"""The dealing rules for key generation (keygen/1): each participant deals a random constant term.
+
+The new private key is the sum of all constant terms.
+"""
 
 from collections.abc import Mapping
 
@@ -12,7 +15,7 @@ from mpc.session import SessionContext
 
 
 class KeyGenRules:
-    """See mpc.dealing_rules.Rules."""
+    """The `mpc.dealing_rules.Rules` of a KeyGen."""
 
     def __init__(self, context: SessionContext) -> None:
         self._context = context
@@ -23,13 +26,13 @@ class KeyGenRules:
     def proof(
         self, seed: bytes, ssid: bytes, index: int, curve: Curve, constant: bytes, public: Point
     ) -> bytes:
-        # The nonce follows from the ssid too: it can never serve two different challenges.
+        # The nonce also depends on the ssid, so it can never answer two different challenges.
         nonce = curve.scalar_from_uniform(derive(seed, "pop-nonce", ssid, curve.name.encode()))
         return prove(curve, ssid, index, constant, public, nonce)
 
     def check_deal(self, ssid: bytes, index: int, deal: Deal) -> None:
-        for name, each in zip(self._context.curves, deal.curves, strict=True):
-            if not is_valid(curve_named(name), ssid, index, each.commitment[0], each.proof):
+        for name, curve_deal in zip(self._context.curves, deal.curves, strict=True):
+            if not is_valid(curve_named(name), ssid, index, curve_deal.commitment[0], curve_deal.proof):
                 detail = f"{name}: not valid for this session and index"
                 raise FaultyParticipant(index, "proof_of_possession", detail)
 

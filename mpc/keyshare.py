@@ -1,4 +1,4 @@
-"""One holder's secret shares of the root keys, together with the public statement they belong to."""
+"""Key shares: one holder's secret shares of the root keys, with the public statement that they belong to."""
 
 from dataclasses import dataclass, field
 
@@ -12,9 +12,10 @@ MAX_KEY_SHARE_BYTES = MAX_STATEMENT_BYTES + 256
 
 @dataclass(frozen=True)
 class KeyShare:
-    """A secret.
+    """One holder's secret key share.
 
-    index: 1..receivers; secret_shares: one scalar for each of statement.curves, in that order, never in repr.
+    `index` is in 1..receivers. `secret_shares` has one scalar for each of `statement.curves`, in that order,
+    and never appears in the repr.
     """
 
     index: int
@@ -22,12 +23,16 @@ class KeyShare:
     secret_shares: tuple[bytes, ...] = field(repr=False)
 
     def secret_share(self, curve: str) -> bytes:
-        """The scalar share on this curve. Raises InvalidCertificate if the set has none."""
+        """Return the secret scalar for the named curve. Raises `InvalidCertificate` if the set lacks that
+        curve.
+        """
         self.statement.result(curve)
         return self.secret_shares[self.statement.context.curves.index(curve)]
 
     def verify(self) -> None:
-        """Does each secret share times G equal this holder's public share? Raises InvalidCertificate."""
+        """Check that each secret share times G equals this holder's public share. Raises
+        `InvalidCertificate`.
+        """
         size = self.statement.context.receivers
         if not 1 <= self.index <= size or len(self.secret_shares) != len(self.statement.curves):
             raise InvalidCertificate("key_share", "index or number of shares does not fit the statement")
@@ -41,7 +46,7 @@ class KeyShare:
                 raise InvalidCertificate("secret_shares", "does not match the public share")
 
     def encode(self) -> bytes:
-        """The record, secret included: the caller encrypts it."""
+        """Serialize the key share, including its secrets, which the caller must encrypt."""
         writer = Writer().u8(1, "version").variable(self.statement.encode(), MAX_STATEMENT_BYTES, "statement")
         writer.u16(self.index, "index")
         return writer.vector(
@@ -50,7 +55,10 @@ class KeyShare:
 
     @classmethod
     def parse(cls, data: bytes) -> "KeyShare":
-        """Raises EncodingError; InvalidCertificate if the share is not the statement's."""
+        """Parse and verify a serialized key share.
+
+        Raises `EncodingError`, or `InvalidCertificate` if the share does not match its statement.
+        """
         share = parse_record(data, MAX_KEY_SHARE_BYTES, _read_key_share)
         share.verify()
         return share

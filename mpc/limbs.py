@@ -1,7 +1,7 @@
-"""Many scalars of secp256k1 at once, modulo the order, in numpy. No step depends on a value.
+"""Vectorized arithmetic modulo the order of secp256k1, in numpy. No branch depends on a scalar's value.
 
-A scalar is a row of 16 limbs of 16 bits, the highest first. Products and their sums are made limb by limb, in
-doubles, which are exact up to 2^53; only `encode` carries and reduces.
+A scalar is a row of 16 limbs of 16 bits, most significant first. Products and their sums are computed limb by
+limb in doubles, which are exact up to 2^53. Only `encode` propagates carries and reduces.
 """
 
 from collections.abc import Sequence
@@ -20,36 +20,36 @@ else:
 
 LIMBS = SCALAR_SIZE // 2
 _ORDER = SECP256K1.order
-# What `encode` carries in.
+# `encode` propagates carries in words of this many bits, of which a scalar has this many.
 _WORD, _WORDS = 32, SCALAR_SIZE // 4
 _MASK = (1 << _WORD) - 1
 
 
 def decode(data: bytes, size: int = SCALAR_SIZE) -> Limbs:
-    """A row for every `size` bytes.
+    """Split `data` into one row of limbs for every `size` bytes.
 
-    Any 32 bytes stand for their residue: the order is so near 2^256 that uniform bytes make uniform scalars,
-    but for 2^-127.
+    Any 32 bytes represent their residue. The order is so close to 2^256 that uniform bytes give uniform
+    scalars, with a bias below 2^-127.
     """
     return np.frombuffer(data, ">u2").astype(np.float64).reshape(-1, size // 2)
 
 
 def combine(rows: Limbs, factors: Sequence[int]) -> Limbs:
-    """For each row, which has as many scalars as there are factors, the sum of scalar * factor.
+    """Return the linear combination of each row's scalars with the public `factors`.
 
-    factors: public.
+    Each row must hold as many scalars as there are factors.
     """
     matrix = np.concatenate([_multiplier(factor, LIMBS) for factor in factors])
-    # In this order BLAS takes a third of the time.
+    # With the operands in this order, BLAS takes a third of the time.
     product: Limbs = (matrix.T @ rows.T).T
     return product
 
 
 def inner_products(vector: Limbs, rows: Limbs) -> list[int]:
-    """The sum of vector[j] * rows[j], not reduced, for each scalar that a row has."""
-    # For each scalar the products of every two limbs, 16 times 16.
+    """Return the unreduced sum of vector[j] * rows[j] over all j, for each scalar position in a row."""
+    # For each scalar position, this gives the 16 by 16 products of all pairs of limbs.
     limbs = (vector.T @ rows).reshape(LIMBS, -1, LIMBS).transpose(1, 0, 2)
-    # Row i one place further right than the row above: all of one weight stand in one column.
+    # Shift each row one place further right than the row above, so that limbs of equal weight share a column.
     padded = np.zeros((len(limbs), LIMBS, 2 * LIMBS))
     padded[:, :, :LIMBS] = limbs
     shifted = padded.reshape(len(limbs), -1)[:, : LIMBS * (2 * LIMBS - 1)]
@@ -57,7 +57,7 @@ def inner_products(vector: Limbs, rows: Limbs) -> list[int]:
 
 
 def integers(rows: Limbs) -> list[int]:
-    """What each row stands for, not reduced; faster than `encode` for a few."""
+    """Return the unreduced integer value of each row. For a few rows this is faster than `encode`."""
     totals = []
     for row in rows.astype(np.int64).tolist():
         total = 0
@@ -68,42 +68,50 @@ def integers(rows: Limbs) -> list[int]:
 
 
 def residues(data: bytes, size: int) -> Limbs:
-    """Integers of `size` bytes as rows of 16 limbs; they stay below 2^40 and are not carried."""
+    """Convert integers of `size` bytes to congruent rows of 16 uncarried limbs, each below 2^40."""
     rows: Limbs = decode(data, size) @ _powers(size // 2)
     return rows
 
 
 def encode(rows: Limbs) -> bytes:
-    """Each row's scalar below the order, 32 bytes; limbs: of less than 2^40, which may be negative."""
+    """Reduce each row modulo the order and encode it in 32 bytes. Limbs may be negative and must be below
+    2^40.
+    """
     return _encode(_paired(rows))
 
 
 def differences(left: bytes, right: bytes, added: Limbs) -> bytes:
-    """left - right + added for vectors of encoded scalars; `added` has fewer, which repeat."""
+    """Return left - right + added, element by element, for vectors of encoded scalars.
+
+    `added` is shorter than the other vectors and is repeated.
+    """
     words = np.frombuffer(left, ">u4").astype(np.int64)
     words -= np.frombuffer(right, ">u4")
-    # A view with one more axis, along which they repeat.
+    # This view has an extra axis, along which `added` is broadcast.
     repeated = words.reshape(-1, len(added), _WORDS)
     repeated += _paired(added).T
     return _encode(words.reshape(-1, _WORDS).T.copy())
 
 
 def _paired(rows: Limbs) -> Any:
-    """The words that `_encode` takes."""
+    """Join pairs of limbs into the columns of words that `_encode` takes."""
     limbs = rows.T.astype(np.int64, order="C")
     return (limbs[::2] << 16) + limbs[1::2]
 
 
 def _words(data: bytes) -> Any:
-    """A column of 8 words of 32 bits for each scalar, the highest first."""
+    """Return a column of 8 words of 32 bits for each encoded scalar, most significant first."""
     return np.frombuffer(data, ">u4").reshape(-1, _WORDS).T.astype(np.int64, order="C")
 
 
 def _encode(words: Any) -> bytes:
-    """words: of less than 2^57, which may be negative; they are used up."""
+    """Reduce and encode columns of words, which are overwritten. Words may be negative and must be below
+    2^57.
+    """
     order, rest = _constants()
-    # 2^256 is the order and `rest`, of 129 bits. What rises above 2^256 is taken from the first two words, so
-    # much too high that the result is never above the order, and once in 2^31 scalars below 0.
+    # 2^256 = order + `rest`, where `rest` has 129 bits. The part above 2^256 is estimated from the first two
+    # words. The estimate errs on the high side, so that the result is never above the order, and is negative
+    # for about one scalar in 2^31.
     above = (words[0] + (words[1] >> _WORD) + 2) >> _WORD
     words[0] -= above << _WORD
     words[3:] += above * rest[3:]
@@ -114,7 +122,7 @@ def _encode(words: Any) -> bytes:
 
 
 def _carry(words: Any) -> Any:
-    """Leave 32 bits in each word and return what rises above the first."""
+    """Propagate carries in place, leaving 32 bits in each word, and return the first word's carry."""
     above = 0
     for word in words[::-1]:
         word += above
@@ -124,7 +132,7 @@ def _carry(words: Any) -> Any:
 
 
 def _multiplier(factor: int, size: int) -> Limbs:
-    """The matrix that multiplies a row of `size` limbs by the factor."""
+    """Return the matrix that multiplies a row of `size` limbs by `factor` modulo the order."""
     rows = []
     for _ in range(size):
         rows.append(factor.to_bytes(SCALAR_SIZE, "big"))
@@ -139,7 +147,7 @@ def _powers(size: int) -> Limbs:
 
 @cache
 def _constants() -> tuple[Any, Any]:
-    """The order, and 2^256 - order."""
+    """Return the order and 2^256 - order as columns of words."""
     first, second = (
         value.to_bytes(SCALAR_SIZE, "big") for value in (_ORDER, (1 << 8 * SCALAR_SIZE) - _ORDER)
     )

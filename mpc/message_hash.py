@@ -1,4 +1,7 @@
-"""How a message becomes what is signed: every node does it itself, from what people approved (R18)."""
+"""The hash functions that turn a message into the input of a signing protocol.
+
+Every node computes the hash itself, from the message that was approved (R18).
+"""
 
 import hashlib
 from collections.abc import Callable, Mapping
@@ -13,7 +16,7 @@ def _sha256(message: bytes) -> bytes:
 
 
 def _keccak256(message: bytes) -> bytes:
-    # Ethereum's hash: Keccak as submitted, with another padding than SHA-3's.
+    # Ethereum uses Keccak as it was originally submitted, whose padding differs from that of SHA-3.
     return keccak.new(digest_bits=256, data=message).digest()
 
 
@@ -27,10 +30,10 @@ MESSAGE_HASHES: Mapping[str, Callable[[bytes], bytes]] = {
 
 
 def hash_message(algorithm: str, message: bytes) -> bytes:
-    """What a signing protocol gets for `message`: 32 bytes, or with "none" the message as it is.
+    """Hash `message` to 32 bytes with `algorithm`, a key of `MESSAGE_HASHES`. "none" returns it unchanged.
 
-    algorithm: one of MESSAGE_HASHES. With "none" ECDSA takes a bare 32-byte digest, which tells its signers
-    nothing: only a node's own rule can allow that (R18). Raises InvalidParameters.
+    With "none", ECDSA signs a bare 32-byte digest. That is blind signing, which only a node's own rule can
+    allow (R18). Raises `InvalidParameters` for an unknown algorithm.
     """
     if algorithm not in MESSAGE_HASHES:
         raise InvalidParameters("hash", f"must be one of {', '.join(MESSAGE_HASHES)}")

@@ -1,22 +1,24 @@
-"""Many random oblivious transfers from 128: IKNP with the consistency check of SoftSpokenOT.
+"""OT extension: many random oblivious transfers from 128, by IKNP with the consistency check of SoftSpokenOT.
 
-Keller, Orsini and Scholl (ePrint 2015/546) in the corrected form of Roy's SoftSpokenOT (ePrint 2022/192),
-with one bit a column (k = 1). The base transfers were made in the other direction: the extension's receiver
-knows both seeds of each column, its sender the seed of its secret bit D_k.
+This is the protocol of Keller, Orsini and Scholl (ePrint 2015/546) in the corrected form of Roy's
+SoftSpokenOT (ePrint 2022/192), with one bit for each column (k = 1). The base transfers ran in the opposite
+direction. So the extension's receiver knows both seeds of each column, and its sender knows the seed for its
+secret bit D_k.
 
     receiver  t0_k, t1_k = expansions of the seeds of column k; u_k = t0_k + t1_k + x for the choice bits x
     sender    q_k = t_(D_k) + D_k * u_k = t0_k + D_k * x, so row j is t0_j + x_j * D
-    both      pads of transfer j: hashes of row j and of row j + D; the receiver knows one of them
+    both      the pads of transfer j are hashes of row j and of row j + D; the receiver knows one of them
 
-The check makes all columns use one x. A linear hash h, chosen by Fiat and Shamir after all u_k are fixed,
-must satisfy h(q_k) = h(t0_k) + D_k * h(x) in every column. Each vector ends in 256 further bits that are
-added to its hash and hide it. Instead of all h(t0_k) their hash is sent, which the sender can compute. Two
-different strings collide with probability below 2^-240, so 2^128 tries at the Fiat-Shamir hash leave less
-than 2^-98. A receiver that is caught anyhow learns bits of D by surviving guesses: hence the ban (R31).
+The consistency check forces all columns to use the same x. A linear hash h, chosen by Fiat-Shamir after all
+u_k are fixed, must satisfy h(q_k) = h(t0_k) + D_k * h(x) in every column. Each vector ends in 256 extra bits,
+which are added to its hash to mask it. The receiver sends only a hash of all h(t0_k), which the sender can
+recompute. Two different strings collide with probability below 2^-240, so after 2^128 tries at the
+Fiat-Shamir hash the probability is still below 2^-98. A cheating receiver can still learn bits of D by
+guessing them and passing the check, which is why a failed check bans it (R31).
 
-Soundness rests on no name that somebody else supplies (R20): expansions are bound to a nonce of the receiver,
-whose x a repeated expansion would reveal, and pads to one of the sender, of whose pads a repetition would
-reveal both.
+Security does not depend on a session id that another party supplies (R20). The expansions are bound to a
+nonce of the receiver, because a repeated expansion would reveal its x. The pads are bound to a nonce of the
+sender, because a repetition would reveal both of its pads.
 """
 
 import hashlib
@@ -35,8 +37,11 @@ PAD_SIZE = 96
 
 @dataclass(frozen=True, repr=False)
 class Columns:
-    """The receiver's secret half. choices: the bits x; rows: t0_j, 16 bytes each; challenge: of the check;
-    transcript: hash of all that the receiver sent."""
+    """The receiver's secret output of an OT extension.
+
+    `choices` holds the bits x, and `rows` holds t0_j, 16 bytes each. `challenge` is the challenge of the
+    consistency check. `transcript` is the hash of everything that the receiver sent.
+    """
 
     choices: bytes
     rows: Bits
@@ -46,7 +51,7 @@ class Columns:
 
 @dataclass(frozen=True, repr=False)
 class Correlation:
-    """The sender's secret half. delta: D; rows: q_j, 16 bytes each."""
+    """The sender's secret output of an OT extension. `delta` is D, and `rows` holds q_j, 16 bytes each."""
 
     delta: bytes
     rows: Bits
@@ -55,16 +60,16 @@ class Correlation:
 
 
 def request_size(transfers: int) -> int:
-    """Bytes of the receiver's message for this many transfers, a multiple of 8."""
+    """Return the size in bytes of the receiver's message. `transfers` must be a multiple of 8."""
     return TRANSFERS * (transfers // 8 + HASH_SIZE) + 2 * HASH_SIZE
 
 
 def request(
     transfer: Transfer, nonce: bytes, seeds: Offered, choices: bytes, mask: bytes
 ) -> tuple[Columns, bytes]:
-    """The receiver's only message.
+    """Run the receiver's side of the extension, and return its secret output and its only message.
 
-    choices, mask: from a CSPRNG, mask 32 bytes; nonce: the receiver's, fresh.
+    `choices` and the 32-byte `mask` must come from a CSPRNG. `nonce` is the receiver's fresh nonce.
     """
     size = len(choices) + HASH_SIZE
     vectors = from_rows([choices, mask, *_expand(transfer, nonce, seeds.zeros, size)], size)
@@ -80,13 +85,14 @@ def request(
 
 
 def accept(transfer: Transfer, nonce: bytes, seeds: Chosen, message: bytes) -> Correlation:
-    """The sender's side; message: `request_size` bytes; nonce: the receiver's.
+    """Run the sender's side of the extension on the receiver's `message` of `request_size` bytes.
 
-    Raises BannedParticipant if the columns do not use the same choices (test 68).
+    `nonce` is the receiver's nonce. Raises `BannedParticipant` if the columns do not all use the same choice
+    bits (test 68).
     """
     corrections, proof = message[: -2 * HASH_SIZE], message[-2 * HASH_SIZE :]
     size = len(corrections) // TRANSFERS
-    # A mask of 0 or 255 for each bit of D instead of a branch.
+    # Each bit of D becomes a mask of 0 or 255, which avoids a branch on a secret.
     delta = np.negative(unpack(seeds.choices))[:, np.newaxis]
     expanded = from_rows(_expand(transfer, nonce, seeds.seeds, size), size)
     columns = expanded ^ (np.frombuffer(corrections, np.uint8).reshape(-1, size) & delta)
@@ -100,8 +106,8 @@ def accept(transfer: Transfer, nonce: bytes, seeds: Chosen, message: bytes) -> C
 
 
 def pads(binding: bytes, rows: Bits) -> list[bytes]:
-    """A pad of 96 bytes for each row; binding: 32 bytes that cover a fresh nonce of the sender."""
-    # One permutation of SHAKE128 a pad: 52 bytes in, 96 out, all parts of fixed length.
+    """Hash each row to a 96-byte pad. The 32-byte `binding` must cover a fresh nonce of the sender."""
+    # Each pad takes one SHAKE128 permutation: 52 bytes of input, all parts of fixed length, and 96 of output.
     count, start = len(rows), HASH_SIZE + 4
     inputs = np.empty((count, start + CHOICES_SIZE), np.uint8)
     inputs[:, :HASH_SIZE] = np.frombuffer(binding, np.uint8)
@@ -112,7 +118,7 @@ def pads(binding: bytes, rows: Bits) -> list[bytes]:
 
 
 def sender_pads(binding: bytes, correlation: Correlation, used: slice) -> tuple[list[bytes], list[bytes]]:
-    """Both pads of the transfers `used`: for choice 0 and for choice 1."""
+    """Return the pads for choice 0 and the pads for choice 1 of the transfers in the slice `used`."""
     rows = correlation.rows[used]
     return pads(binding, rows), pads(binding, rows ^ np.frombuffer(correlation.delta, np.uint8))
 
@@ -122,12 +128,14 @@ def _transcript(transfer: Transfer, nonce: bytes, message: bytes) -> bytes:
 
 
 def _expand(transfer: Transfer, nonce: bytes, seeds: Sequence[bytes], size: int) -> list[bytes]:
+    """Expand each base OT seed to a column of `size` bytes that is bound to the receiver's `nonce`."""
     binding = transfer.hash("quorate/ot-expansion/v1", nonce)
     shake = hashlib.shake_128
     return [shake(binding + seed).digest(size) for seed in seeds]
 
 
 def _masked_hashes(transfer: Transfer, challenge: bytes, vectors: Bits) -> Bits:
+    """Return the linear hash h of each vector, masked with the vector's last 256 bits."""
     key = transfer.uniform("quorate/ot-extension-key/v1", challenge)
     hashes: Bits = linear_hashes(key, vectors[:, :-HASH_SIZE]) ^ vectors[:, -HASH_SIZE:]
     return hashes

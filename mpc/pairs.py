@@ -1,12 +1,13 @@
-"""What two holders of a share set keep about each other for ECDSA, and how they make it during the dealing.
+"""The pairwise setup for ECDSA: the base OT seeds that each two holders of a share set create during a
+dealing.
 
-For each other holder there are two batches of base transfers, one in each direction (mpc.base_ot). The
-senders' points travel in the slot of hello, the receivers' in that of deal. Both are broadcast: everybody's
-transcript covers them, though only one holder uses each part. All secrets follow from one seed, so that a
-step that runs again sends the same bytes (R23).
+A holder has two batches of base transfers with each other holder, one in each direction (`mpc.base_ot`). The
+OT senders' points travel in the `pair_setup` field of the hello, and the OT receivers' points in that of the
+deal. Both messages are broadcast, so every transcript covers them although each part is for only one holder.
+All secrets are derived from one seed, so a repeated step sends the same bytes (R23).
 
 Three quarters of the arithmetic come after the last point was sent, and no message depends on them. So the
-dealing only checks the points, and gives out `PendingPairs`, which its holder finishes when it has the time.
+dealing only validates the points and returns `PendingPairs`, which the holder finishes later.
 """
 
 import hashlib
@@ -41,7 +42,11 @@ MAX_PENDING_BYTES = MAX_PAIRED * (POINT_SIZE + 2 * OFFER_SIZE + 2) + 128
 
 @dataclass(frozen=True, repr=False)
 class Pair:
-    """chosen: the holder's transfers as receiver, for extensions in which it sends; offered: as sender."""
+    """A holder's base OT seeds with one other holder.
+
+    `chosen` is its output as base OT receiver, which it uses as the sender of an extension. `offered` is its
+    output as base OT sender.
+    """
 
     chosen: Chosen
     offered: Offered
@@ -49,10 +54,10 @@ class Pair:
 
 @dataclass(frozen=True)
 class Pairs:
-    """A secret that belongs to one holder of one share set.
+    """One holder's secret pairwise setup for one share set.
 
-    certificate_hash: of the set, 32 bytes; index: the holder's; by_index: every other holder's pair, never in
-    repr.
+    `certificate_hash` (32 bytes) identifies the share set, and `index` is the holder's index. `by_index` has
+    the pair with every other holder and never appears in the repr.
     """
 
     certificate_hash: bytes
@@ -60,7 +65,7 @@ class Pairs:
     by_index: Mapping[int, Pair] = field(repr=False)
 
     def encode(self) -> bytes:
-        """The record, secrets included: the caller encrypts it."""
+        """Serialize the pairs, including their secrets, which the caller must encrypt."""
         writer = Writer().u8(1, "version").fixed(self.certificate_hash, HASH_SIZE).u16(self.index)
         writer.u16(len(self.by_index))
         for index, pair in sorted(self.by_index.items()):
@@ -71,7 +76,7 @@ class Pairs:
 
     @classmethod
     def parse(cls, data: bytes) -> "Pairs":
-        """Raises EncodingError."""
+        """Parse the result of `encode`. Raises `EncodingError`."""
         return parse_record(data, MAX_PAIRS_BYTES, _read_pairs)
 
 
@@ -88,9 +93,10 @@ def _read_pairs(reader: Reader) -> Pairs:
 
 
 class Exchanged(NamedTuple):
-    """What a holder and one other have published for each other.
+    """The base OT messages that a holder and one peer have published for each other.
 
-    sender: the other's B; own, theirs: each one's points as receiver, OFFER_SIZE bytes.
+    `sender` is the peer's point B. `own` and `theirs` are the holder's and the peer's points as OT receiver,
+    `OFFER_SIZE` bytes each.
     """
 
     sender: bytes
@@ -100,10 +106,10 @@ class Exchanged(NamedTuple):
 
 @dataclass(frozen=True)
 class PendingPairs:
-    """All that a holder's `Pairs` follow from, and as secret as they are.
+    """The inputs from which a holder's `Pairs` are computed. They are as secret as the pairs.
 
-    certificate_hash, index: as there; ssid: of the dealing; seed: 32 bytes, never in repr; by_index: for
-    every other holder.
+    `certificate_hash` and `index` are as in `Pairs`, and `ssid` is that of the dealing. `seed` has 32 bytes
+    and never appears in the repr. `by_index` has the messages exchanged with every other holder.
     """
 
     certificate_hash: bytes
@@ -113,7 +119,10 @@ class PendingPairs:
     by_index: Mapping[int, Exchanged] = field(repr=False)
 
     def finish(self) -> Pairs:
-        """The same pairs whenever it runs; nothing that another holder sent can make it fail (`pair_up`)."""
+        """Compute the pairs, deterministically.
+
+        Another holder's message cannot make this fail, because `pair_up` has validated all points.
+        """
         secret, pairs = _sender_secret(self.seed), {}
         for other, (sender, own, theirs) in self.by_index.items():
             point = SECP256K1.parse_point(sender)
@@ -122,7 +131,7 @@ class PendingPairs:
         return Pairs(self.certificate_hash, self.index, pairs)
 
     def encode(self) -> bytes:
-        """The record, secret included: the caller encrypts it."""
+        """Serialize the pending pairs, including the secret seed, which the caller must encrypt."""
         writer = Writer().u8(1, "version").fixed(self.certificate_hash, HASH_SIZE).u16(self.index)
         writer.fixed(self.ssid, HASH_SIZE).fixed(self.seed, SEED_SIZE).u16(len(self.by_index))
         for index, (sender, own, theirs) in sorted(self.by_index.items()):
@@ -131,7 +140,7 @@ class PendingPairs:
 
     @classmethod
     def parse(cls, data: bytes) -> "PendingPairs":
-        """Raises EncodingError."""
+        """Parse the result of `encode`. Raises `EncodingError`."""
         return parse_record(data, MAX_PENDING_BYTES, _read_pending)
 
 
@@ -148,12 +157,16 @@ def _read_pending(reader: Reader) -> PendingPairs:
 
 
 def hello_slot(context: SessionContext, seed: bytes) -> bytes:
-    """What a participant publishes in round 0: a receiver's point B; seed: secret, empty for pure dealers."""
+    """Return the `pair_setup` field of round 0: a new holder's point B as base OT sender.
+
+    `seed` is secret. The result is empty for a pure dealer, whose `seed` is empty, and without a pairwise
+    setup.
+    """
     return SECP256K1.base_multiply(_sender_secret(seed)).encoded if context.pair_setup and seed else b""
 
 
 def deal_slot(context: SessionContext, ssid: bytes, index: int, seed: bytes) -> bytes:
-    """What it publishes in round 1: a receiver's points for each other receiver, in index order."""
+    """Return the `pair_setup` field of round 1: the points as OT receiver for each other holder, by index."""
     others = context.other_receivers(index) if context.pair_setup and seed else ()
     return b"".join(choose(Transfer(ssid, other, index), seed) for other in others)
 
@@ -161,18 +174,22 @@ def deal_slot(context: SessionContext, ssid: bytes, index: int, seed: bytes) -> 
 def pair_up(
     statement: Statement, index: int, seed: bytes, hellos: Mapping[int, Hello], deals: Mapping[int, Deal]
 ) -> PendingPairs:
-    """A receiver's pairs with all others, from everybody's slots. Raises MalformedMessage."""
+    """Validate the other holders' base OT messages for holder `index` and return its pending pairs.
+
+    Raises `MalformedMessage`.
+    """
     context, by_index = statement.context, {}
     for other in context.other_receivers(index):
         own, theirs = (_offer(context, deals, *pair) for pair in ((index, other), (other, index)))
-        # Before `prepared` is signed: later nobody could be named, and the set could not sign (R25).
+        # The points must be validated before `prepared` is signed. Afterwards nobody could be blamed, and the
+        # share set would be unable to sign (R25).
         check_points(other, hellos[other].pair_setup + theirs)
         by_index[other] = Exchanged(hellos[other].pair_setup, own, theirs)
     return PendingPairs(statement.certificate_hash(), index, statement.ssid, seed, by_index)
 
 
 def check_points(index: int, slot: bytes) -> None:
-    """Is every point of this participant's slot valid? Raises MalformedMessage."""
+    """Validate every point in a `pair_setup` field of participant `index`. Raises `MalformedMessage`."""
     try:
         for at in range(0, len(slot), POINT_SIZE):
             SECP256K1.parse_point(slot[at : at + POINT_SIZE])
@@ -181,10 +198,12 @@ def check_points(index: int, slot: bytes) -> None:
 
 
 def _offer(context: SessionContext, deals: Mapping[int, Deal], sender: int, recipient: int) -> bytes:
+    """Return the part of the `pair_setup` in the deal of `sender` that is meant for `recipient`."""
     at = context.other_receivers(sender).index(recipient) * OFFER_SIZE
     return deals[sender].pair_setup[at : at + OFFER_SIZE]
 
 
 def _sender_secret(seed: bytes) -> bytes:
+    """Derive the base OT sender's scalar b from the secret `seed`."""
     uniform = hashlib.sha512(encode_fields("quorate/base-ot-sender/v1", seed)).digest()
     return SECP256K1.scalar_from_uniform(uniform)

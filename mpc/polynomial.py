@@ -1,7 +1,7 @@
-"""Shamir's sharing and Feldman's commitments; participant j's share is the polynomial's value at j.
+"""Shamir secret sharing and Feldman commitments. The share of participant j is the polynomial's value at j.
 
-A polynomial of threshold t has exactly t coefficients, constant term first: t values determine it. Nothing
-here puts a secret together again: that is mpc.reconstruct, for the owners of a key alone.
+A polynomial for threshold t has exactly t coefficients, constant term first, so t values determine it.
+Nothing here reconstructs a secret. That is left to `mpc.reconstruct`, which only the owners of a key use.
 """
 
 from collections.abc import Iterable, Sequence
@@ -12,9 +12,9 @@ from mpc.errors import InvalidParameters, PointAtInfinity
 
 
 def evaluate(curve: Curve, coefficients: Sequence[bytes], index: int) -> bytes:
-    """The share f(index), a scalar, by Horner's rule.
+    """Return the share f(index) as a scalar, by Horner's rule.
 
-    Raises InvalidScalar if a partial result is 0 (probability 2^-250).
+    Raises `InvalidScalar` if an intermediate result is 0 (probability 2^-250).
     """
     position = curve.encode_int(index)
     value = coefficients[-1]
@@ -24,30 +24,32 @@ def evaluate(curve: Curve, coefficients: Sequence[bytes], index: int) -> bytes:
 
 
 def commit(curve: Curve, coefficients: Sequence[bytes]) -> tuple[Point, ...]:
-    """Feldman's commitment: each coefficient times G."""
+    """Return the Feldman commitment to a polynomial: each coefficient times G."""
     return tuple(curve.base_multiply(coefficient) for coefficient in coefficients)
 
 
 def evaluate_commitment(curve: Curve, commitment: Sequence[Point], index: int) -> Point:
-    """f(index) * G from the commitment to f. Raises PointAtInfinity if that is neutral."""
+    """Return f(index) * G from the commitment to f. Raises `PointAtInfinity` if that is the identity."""
     powers = [commitment[0]]
     power = 1
     for point in commitment[1:]:
-        # One multiplication a coefficient, and not Horner's rule: a dealer may choose a neutral partial
-        # result.
+        # Each coefficient gets its own multiplication. Horner's rule is not used, because a dealer could make
+        # one of its intermediate results the identity.
         power = power * index % curve.order
         powers.append(curve.multiply(point, curve.encode_int(power)))
     return curve.sum(powers)
 
 
 def public_shares(curve: Curve, commitment: Sequence[Point], size: int) -> tuple[Point, ...]:
-    """f(1) * G ... f(size) * G from a commitment to f, with few multiplications.
+    """Return f(1) * G, ..., f(size) * G from a commitment to f, with few multiplications.
 
-    First the commitment becomes forward differences at 0: with the binomial basis b_k(x) =
-    x(x-1)..(x-k+1)/k!, multiplying by x maps d_k to k * (d_k + d_(k-1)), so Horner's rule works on the
-    differences with small factors. Then a table of additions yields the values one after the other (Newton's
-    forward difference formula). Raises PointAtInfinity on a neutral intermediate result: probability 2^-250
-    if one honest dealer is in the sum.
+    The commitment is first converted to forward differences at 0. In the binomial basis b_k(x) =
+    x(x-1)..(x-k+1)/k!, multiplication by x maps d_k to k * (d_k + d_(k-1)), so Horner's rule works on the
+    differences with small factors. A table of additions then yields the values one by one (Newton's forward
+    difference formula).
+
+    Raises `PointAtInfinity` if an intermediate result is the identity, which has probability 2^-250 if at
+    least one honest dealer contributed to the sum.
     """
     differences = [commitment[-1]]
     for point in reversed(commitment[:-1]):
@@ -66,10 +68,11 @@ def public_shares(curve: Curve, commitment: Sequence[Point], size: int) -> tuple
 
 
 def has_exact_degree(curve: Curve, values: Sequence[Point], threshold: int) -> bool:
-    """Do `values`, at consecutive integers, lie on a polynomial of degree exactly threshold - 1?
+    """Return whether `values`, taken at consecutive integers, lie on a polynomial of degree exactly t - 1.
 
-    They do if the differences of that order are all equal and not neutral. Needs more than `threshold`
-    values, else the answer would be empty. Raises InvalidParameters.
+    Here t is `threshold`. The values do if their differences of order t - 1 are all equal and not the
+    identity. Raises `InvalidParameters` unless there are more than t values, because fewer would prove
+    nothing.
     """
     if len(values) <= threshold:
         raise InvalidParameters("values", "need more than threshold values")
@@ -78,17 +81,17 @@ def has_exact_degree(curve: Curve, values: Sequence[Point], threshold: int) -> b
         for _ in range(threshold - 1):
             level = [curve.subtract(right, left) for left, right in pairwise(level)]
     except PointAtInfinity:
-        # Equal neighbours at some level: of a random polynomial with probability 2^-250, so refused rather
-        # than followed.
+        # Two neighbours are equal at some level. For a random polynomial that has probability 2^-250, so the
+        # values are rejected rather than handled.
         return False
     return all(value == level[0] for value in level)
 
 
 def lagrange_coefficient(curve: Curve, indices: Iterable[int], index: int, at: int = 0) -> bytes:
-    """The factor of `index`'s value when values at `indices` give the value at `at`: a public scalar.
+    """Return the Lagrange coefficient of `index` for interpolating from `indices` at the position `at`.
 
-    Raises InvalidParameters unless the indices are distinct, contain `index`, are not `at`, and lie in
-    1..order - 1.
+    The result is a public scalar. Raises `InvalidParameters` unless the indices are distinct, contain
+    `index`, do not contain `at`, and lie in 1..order - 1.
     """
     listed = list(indices)
     valid = (
@@ -105,7 +108,10 @@ def lagrange_coefficient(curve: Curve, indices: Iterable[int], index: int, at: i
 
 
 def interpolate_point(curve: Curve, values: dict[int, Point]) -> Point:
-    """f(0) * G from f(i) * G for each i of `values`. Raises PointAtInfinity, InvalidParameters."""
+    """Interpolate f(0) * G from `values`, which maps i to f(i) * G.
+
+    Raises `PointAtInfinity` or `InvalidParameters`.
+    """
     return curve.sum(
         curve.multiply(point, lagrange_coefficient(curve, values, index)) for index, point in values.items()
     )

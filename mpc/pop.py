@@ -1,9 +1,9 @@
-"""Proof of possession: Schnorr's proof that a dealer knows the constant term behind its commitment.
+"""Proof of possession: a Schnorr proof that a dealer knows the constant term behind its commitment.
 
-Without it a dealer could answer with X minus everyone else's commitments (rogue key). Bound by a tagged hash
-to ssid, dealer index, curve and key, so that a proof of another session, participant or key is worth nothing.
-The Fiat-Shamir transform gives knowledge soundness by rewinding in the random oracle model;
-commit-before-reveal makes that enough here (docs/security.md).
+Without the proof, a dealer could contribute X minus all other dealers' commitments (the rogue-key attack). A
+tagged hash binds the proof to the ssid, the dealer index, the curve and the key, so that it is worthless for
+another session, participant or key. The Fiat-Shamir transform gives knowledge soundness by rewinding in the
+random oracle model. That suffices here because dealers commit before they reveal (docs/security.md).
 """
 
 from mpc.curves import SCALAR_SIZE, Curve, Point
@@ -12,12 +12,12 @@ from mpc.errors import EncodingError, PointAtInfinity
 
 
 def proof_size(curve: Curve) -> int:
-    """Bytes of a proof: the nonce point, then the response."""
+    """Return the size in bytes of a proof, which consists of the nonce point and the response."""
     return curve.point_size + SCALAR_SIZE
 
 
 def prove(curve: Curve, ssid: bytes, index: int, secret: bytes, public: Point, nonce: bytes) -> bytes:
-    """Prove knowledge of `secret` behind `public`; `nonce` is a fresh secret scalar, never used twice."""
+    """Prove knowledge of the `secret` behind `public`. `nonce` is a secret scalar for single use."""
     commitment = curve.base_multiply(nonce)
     factor = challenge(curve, ssid, index, public, commitment.encoded)
     response = curve.scalar_add(curve.scalar_multiply(factor, secret), nonce)
@@ -25,14 +25,15 @@ def prove(curve: Curve, ssid: bytes, index: int, secret: bytes, public: Point, n
 
 
 def is_valid(curve: Curve, ssid: bytes, index: int, public: Point, proof: bytes) -> bool:
-    """Is this proof of `proof_size` bytes by dealer `index` in session `ssid` for `public` valid?"""
+    """Return whether `proof` shows that dealer `index` in session `ssid` knows the secret behind `public`."""
     if len(proof) != proof_size(curve):
         return False
     commitment = proof[: curve.point_size]
     factor = challenge(curve, ssid, index, public, commitment)
     try:
         response = curve.base_multiply(curve.parse_scalar(proof[curve.point_size :]))
-        # Comparing encodings also refuses every non-canonical nonce point, without a validation of its own.
+        # Comparing the encodings also rejects every non-canonical nonce point, so it needs no separate
+        # validation.
         return curve.subtract(response, curve.multiply(public, factor)).encoded == commitment
     except (EncodingError, PointAtInfinity):
         return False

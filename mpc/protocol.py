@@ -1,10 +1,12 @@
-"""The small interface that every protocol implements; whoever runs a protocol knows nothing else about it.
+"""The state machine interface of the dealing protocols, which is all that their runner needs to know.
 
-A protocol is a state machine without I/O. The runner starts it, sends what a Step tells it to send, collects
-the bodies of all other participants for `machine.round`, passes them to `receive`, and stores
-`machine.to_bytes()` together with the outgoing bodies and the pending share in one transaction before it
-sends (R23). The runner authenticates senders: a body reaches the machine only after its envelope's signature
-was checked against the manifest, which is what makes blame provable (R22).
+A protocol is a state machine without I/O. The runner starts it and sends the messages of each `Step`. It
+collects the bodies of all other participants for `machine.round` and passes them to `receive`. Before it
+sends anything, it stores `machine.to_bytes()`, the outgoing bodies and the pending share in one transaction
+(R23).
+
+The runner also authenticates senders. A body reaches the machine only after its envelope's signature has been
+verified against the manifest, which makes blame provable (R22).
 """
 
 from collections.abc import Mapping
@@ -23,10 +25,7 @@ BROADCAST = 0
 
 @dataclass(frozen=True)
 class Outgoing:
-    """One message to send.
-
-    round: its slot; to: BROADCAST (0) or a participant's index; body: opaque bytes.
-    """
+    """A message to send in `round`. `to` is a participant's index or `BROADCAST` (0). `body` is opaque."""
 
     round: int
     to: int
@@ -35,10 +34,10 @@ class Outgoing:
 
 @dataclass(frozen=True)
 class Step:
-    """What a machine wants done.
+    """The output of a dealing machine for one round.
 
-    outgoing: send these; pending, pairs: store this share, and what goes with it for ECDSA, finished or not,
-    durably before sending (R25); certificate: the run has succeeded.
+    The runner must send `outgoing`. Before it does, it must durably store the `pending` share and its ECDSA
+    `pairs`, whether or not the pairs are finished (R25). A `certificate` means that the run has succeeded.
     """
 
     outgoing: tuple[Outgoing, ...] = ()
@@ -48,26 +47,26 @@ class Step:
 
 
 class Machine(Protocol):
-    """A running protocol."""
+    """The state machine of a running dealing protocol."""
 
     @property
     def round(self) -> int:
-        """The round whose messages the machine waits for."""
+        """Return the round whose messages the machine is waiting for."""
 
     @property
     def finished(self) -> bool:
-        """True once a Step carried the certificate."""
+        """Return whether a step has delivered the certificate."""
 
     @property
     def notes(self) -> Mapping[int, bytes]:
-        """Each participant's notes of round 0, by index; empty until round 0 has been received."""
+        """Return each participant's round 0 notes by index. Empty until round 0 has been received."""
 
     def receive(self, bodies: Mapping[int, bytes]) -> Step:
-        """Take the bodies of all other participants for `round`, by index, and advance exactly one round.
+        """Process all other participants' bodies for `round`, by index, and advance exactly one round.
 
-        Raises ProtocolAbort (or WrongState, InvalidParameters) and then has not advanced; the caller aborts
-        the session.
+        Raises `ProtocolAbort`, `WrongState` or `InvalidParameters` without advancing. The caller must then
+        abort the session.
         """
 
     def to_bytes(self) -> bytes:
-        """The whole state, secrets included: the caller encrypts it."""
+        """Serialize the whole state, including secrets, which the caller must encrypt."""

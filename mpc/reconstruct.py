@@ -1,7 +1,7 @@
-"""The root private key from t secret shares: what all other protocols exist to avoid.
+"""Reconstruction of a root private key from t secret shares, which all other protocols exist to avoid.
 
-Only two programs may do this, each on a machine of the key's owners: the offline recovery (docs/recovery.md)
-and the one recipient of an Export. Sums and products run in the libraries' constant-time code.
+Only two programs may reconstruct a key, both on a machine of the key's owners: the offline recovery tool
+(docs/recovery.md) and the recipient of an Export. Sums and products run in the libraries' constant-time code.
 """
 
 from collections.abc import Mapping
@@ -19,11 +19,11 @@ from mpc.polynomial import lagrange_coefficient
 
 
 def reconstruct(statement: Statement, curve: str, secret_shares: Mapping[int, bytes]) -> bytes:
-    """The scalar whose public key is the statement's root key on this curve.
+    """Return the private scalar of the statement's root key on the named curve.
 
-    secret_shares: by holder's index, at least t. Raises FaultyParticipant bad_share for a share that is not
-    the certified one; InvalidParameters for too few; InvalidCertificate where the public shares themselves
-    are no sharing of the root key.
+    `secret_shares` holds at least t shares, by holder index. Raises `FaultyParticipant` with the code
+    "bad_share" if a share does not match its certified public share, `InvalidParameters` if there are too few
+    shares, and `InvalidCertificate` if the public shares are not a sharing of the root key.
     """
     group, result, context = curve_named(curve), statement.result(curve), statement.context
     if len(secret_shares) < context.threshold:

@@ -1,9 +1,9 @@
-"""The rules of reshare/1: t holders of a source set deal their own shares, and root keys stay what they are.
+"""The dealing rules for resharing (reshare/1): t holders of a source set deal their shares of the same keys.
 
-A dealer's constant term is pinned to its certified public share (what happens otherwise: ePrint 2020/1052),
-so the certificate of the source set takes the place of proofs of possession. With Lagrange's
-coefficients of the dealers' source indices the constants add up to the root key, and the polynomials to a
-fresh sharing of it. Chain codes are copied.
+Each dealer's constant term is pinned to its certified public share (ePrint 2020/1052 describes the attack
+that is possible otherwise). So the source set's certificate replaces the proofs of possession. Weighted with
+the Lagrange coefficients of the dealers' source indices, the constant terms add up to the root key, and the
+polynomials add up to a fresh sharing of it. Chain codes are copied.
 """
 
 from collections.abc import Mapping
@@ -18,30 +18,35 @@ from mpc.session import SessionContext
 
 
 def check_source(context: SessionContext, source: Statement) -> None:
-    """Is `source` the set that this reshare starts from, and are the dealers t of its holders?
+    """Check that this reshare starts from the share set `source`, and that its dealers are t of its holders.
 
-    Raises InvalidParameters that names the field of the context (test 34).
+    Raises `InvalidParameters`, which names the invalid field of the context (test 34).
     """
     if source.certificate_hash() != context.previous_certificate_hash:
         raise InvalidParameters("previous_certificate_hash", "is of another share set")
-    before = source.context
-    if before.domain != context.domain:
+    source_context = source.context
+    if source_context.domain != context.domain:
         raise InvalidParameters("domain", "is not the source set's (R2)")
-    if before.curves != context.curves:
+    if source_context.curves != context.curves:
         raise InvalidParameters("curves", "are not the source set's")
-    if len(context.dealers) != before.threshold:
-        raise InvalidParameters("dealers", f"must be exactly {before.threshold} holders of the source set")
+    if len(context.dealers) != source_context.threshold:
+        raise InvalidParameters(
+            "dealers", f"must be exactly {source_context.threshold} holders of the source set"
+        )
     for dealer in context.dealers:
-        if dealer.source_index not in before.receiver_indices:
+        if dealer.source_index not in source_context.receiver_indices:
             raise InvalidParameters("dealers.source_index", "is no share of the source set")
         member = context.participants[dealer.index - 1]
-        holder = before.participants[dealer.source_index - 1]
+        holder = source_context.participants[dealer.source_index - 1]
         if (member.node_id, member.verify_key) != (holder.node_id, holder.verify_key):
             raise InvalidParameters("dealers", f"participant {dealer.index} is not the holder of its share")
 
 
 def check_share(context: SessionContext, source: Statement, index: int, share: KeyShare) -> None:
-    """Is this the share that participant `index` deals? Raises InvalidParameters, InvalidCertificate."""
+    """Check that `share` is the source share that participant `index` must deal.
+
+    Raises `InvalidParameters` or `InvalidCertificate`.
+    """
     if all((dealer.index, dealer.source_index) != (index, share.index) for dealer in context.dealers):
         raise InvalidParameters("share", "is not the one that this participant deals")
     if share.statement != source:
@@ -50,7 +55,7 @@ def check_share(context: SessionContext, source: Statement, index: int, share: K
 
 
 class ReshareRules:
-    """See mpc.dealing_rules.Rules. Raises InvalidParameters."""
+    """The `mpc.dealing_rules.Rules` of a reshare. Raises `InvalidParameters` if `source` does not fit."""
 
     def __init__(self, context: SessionContext, source: Statement) -> None:
         check_source(context, source)
@@ -74,9 +79,10 @@ class ReshareRules:
         return b""
 
     def check_deal(self, ssid: bytes, index: int, deal: Deal) -> None:
-        for result, each in zip(self._source.curves, deal.curves, strict=True):
-            # Tests 33, 36 and 42: whatever else it deals, it deals the share that it was certified with.
-            if each.commitment[0].encoded != result.public_shares[self._source_index[index] - 1]:
+        for result, curve_deal in zip(self._source.curves, deal.curves, strict=True):
+            # The constant term must be the dealer's certified share, whatever the rest of the deal is (tests
+            # 33, 36 and 42).
+            if curve_deal.commitment[0].encoded != result.public_shares[self._source_index[index] - 1]:
                 detail = f"{result.curve}: the constant term is not its certified share"
                 raise FaultyParticipant(index, "foreign_constant", detail)
 
@@ -92,7 +98,8 @@ class ReshareRules:
 
     def chain_code(self, curve: Curve, root: Point, ssid: bytes, deals: Mapping[int, Deal]) -> bytes:
         result = self._source.result(curve.name)
-        # Tests 35 and 45: pinned constants add up to it unless the source statement contradicts itself.
+        # The pinned constant terms add up to the root key unless the source statement is inconsistent (tests
+        # 35 and 45).
         if root.encoded != result.root_key:
             raise UnknownFault("root_changed", f"{curve.name}: the dealers' shares are not of the root key")
         return result.chain_code

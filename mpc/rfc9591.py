@@ -1,8 +1,8 @@
-"""FROST(Ed25519, SHA-512): RFC 9591, to be read beside it.
+"""FROST(Ed25519, SHA-512), as specified in RFC 9591. Read this module beside the RFC.
 
-Names and steps are the RFC's (sections 4, 5 and 6.1). Secret scalars are bytes that only libsodium computes
-with, in constant time; public ones are Python integers. What all signers of a message compute alike is
-computed once, in a SigningPackage.
+The names and steps are those of the RFC (sections 4, 5 and 6.1). Secret scalars are bytes on which only
+libsodium computes, in constant time. Public scalars are Python integers. The values that are the same for all
+signers of a message are computed once, in a `SigningPackage`.
 """
 
 import hashlib
@@ -20,7 +20,7 @@ CONTEXT_STRING = b"FROST-ED25519-SHA512-v1"
 
 
 class Commitment(NamedTuple):
-    """What a signer shows of its nonce."""
+    """A signer's public commitment to its hiding nonce and its binding nonce."""
 
     hiding: Point
     binding: Point
@@ -28,10 +28,11 @@ class Commitment(NamedTuple):
 
 @dataclass(frozen=True)
 class SigningPackage:
-    """One message and the commitments that sign it.
+    """One message and the signers' nonce commitments, with the values that are derived from them.
 
-    group_public_key: what the signature will verify with; commitment_list: by identifier, 1 or more. Raises
-    PointAtInfinity where commitments cancel out (probability 2^-250, whatever a signer does).
+    `group_public_key` is the key that verifies the signature. `commitment_list` is keyed by identifier, which
+    is 1 or more. The derived values raise `PointAtInfinity` if the commitments cancel out, which has
+    probability 2^-250 whatever a signer does.
     """
 
     group_public_key: Point
@@ -40,7 +41,7 @@ class SigningPackage:
 
     @cached_property
     def binding_factors(self) -> dict[int, int]:
-        """compute_binding_factors (4.4)."""
+        """Return each signer's binding factor (compute_binding_factors, 4.4)."""
         prefix = binding_factor_prefix(self.group_public_key, self.commitment_list, self.msg)
         return {
             identifier: H1(prefix + ED25519.encode_int(identifier)) for identifier in self.commitment_list
@@ -48,32 +49,36 @@ class SigningPackage:
 
     @cached_property
     def group_commitment(self) -> Point:
-        """compute_group_commitment (4.5)."""
+        """Return the group commitment R (compute_group_commitment, 4.5)."""
         return ED25519.sum(
-            each
+            term
             for identifier, commitment in self.commitment_list.items()
-            for each in (commitment.hiding, _multiply(commitment.binding, self.binding_factors[identifier]))
+            for term in (commitment.hiding, _multiply(commitment.binding, self.binding_factors[identifier]))
         )
 
     @cached_property
     def challenge(self) -> int:
-        """compute_challenge (4.6)."""
+        """Return the signature challenge (compute_challenge, 4.6)."""
         return H2(self.group_commitment.encoded + self.group_public_key.encoded + self.msg)
 
     def interpolating_value(self, identifier: int) -> int:
-        """derive_interpolating_value (4.2)."""
+        """Return a signer's Lagrange coefficient (derive_interpolating_value, 4.2)."""
         return ED25519.decode_int(lagrange_coefficient(ED25519, self.commitment_list, identifier))
 
 
 def nonce_generate(secret: bytes, random_bytes: bytes) -> bytes:
-    """nonce_generate (4.1) with its 32 fresh random bytes. Raises InvalidScalar (probability 2^-250)."""
+    """Derive a nonce from the secret share and 32 fresh random bytes (nonce_generate, 4.1).
+
+    Raises `InvalidScalar` (probability 2^-250).
+    """
     return ED25519.scalar_from_uniform(_hash(CONTEXT_STRING + b"nonce", random_bytes + secret))
 
 
 def commit(sk_i: bytes, hiding_random: bytes, binding_random: bytes) -> tuple[bytearray, Commitment]:
-    """commit (5.1), round one: (nonce, comm); nonce is 64 bytes, hiding nonce first.
+    """Run round one (commit, 5.1) and return (nonce, comm).
 
-    The random bytes are those of its two nonces, 32 each.
+    The secret nonce has 64 bytes, hiding nonce first. `hiding_random` and `binding_random` are 32 fresh
+    random bytes each.
     """
     hiding, binding = nonce_generate(sk_i, hiding_random), nonce_generate(sk_i, binding_random)
     comm = Commitment(ED25519.base_multiply(hiding), ED25519.base_multiply(binding))
@@ -81,7 +86,10 @@ def commit(sk_i: bytes, hiding_random: bytes, binding_random: bytes) -> tuple[by
 
 
 def sign(identifier: int, sk_i: bytes, nonce_i: bytearray, package: SigningPackage) -> bytes:
-    """sign (5.2), round two: a signature share, 32 bytes. Spends nonce_i. Raises InvalidParameters."""
+    """Run round two (sign, 5.2) and return the 32-byte signature share.
+
+    `nonce_i` is overwritten with zeros. Raises `InvalidParameters`.
+    """
     hiding, binding = spend_nonce(ED25519, nonce_i)
     factor = package.interpolating_value(identifier) * package.challenge
     return ED25519.scalar_sum(
@@ -94,8 +102,11 @@ def sign(identifier: int, sk_i: bytes, nonce_i: bytearray, package: SigningPacka
 
 
 def aggregate(package: SigningPackage, sig_shares: Mapping[int, bytes]) -> bytes:
-    """aggregate (5.3): 64 bytes, an Ed25519 signature if every share is good. Raises InvalidScalar;
-    InvalidParameters where it is not one share of each signer."""
+    """Aggregate signature shares into 64 bytes (aggregate, 5.3).
+
+    The result is an Ed25519 signature if every share is valid. Raises `InvalidScalar`, or `InvalidParameters`
+    unless there is exactly one share from each signer.
+    """
     if sig_shares.keys() != package.commitment_list.keys():
         raise InvalidParameters("sig_shares", "must be one of each signer")
     z = sum(ED25519.decode_int(sig_share) for sig_share in sig_shares.values())
@@ -103,14 +114,14 @@ def aggregate(package: SigningPackage, sig_shares: Mapping[int, bytes]) -> bytes
 
 
 def verify_signature_share(identifier: int, PK_i: Point, sig_share_i: bytes, package: SigningPackage) -> bool:
-    """verify_signature_share (5.4). PK_i: the signer's public share."""
+    """Verify a signature share against the signer's public share `PK_i` (verify_signature_share, 5.4)."""
     try:
         z = ED25519.decode_int(sig_share_i)
     except InvalidScalar:
         return False
     hiding, binding = package.commitment_list[identifier]
     factor = package.interpolating_value(identifier) * package.challenge
-    # z * B = hiding + rho * binding + factor * PK_i.
+    # Check z * B = hiding + rho * binding + factor * PK_i.
     terms = [hiding, _multiply(binding, package.binding_factors[identifier]), _multiply(PK_i, factor)]
     if z:
         terms.append(ED25519.base_multiply(ED25519.encode_int(-z)))
@@ -120,7 +131,7 @@ def verify_signature_share(identifier: int, PK_i: Point, sig_share_i: bytes, pac
 def binding_factor_prefix(
     group_public_key: Point, commitment_list: Mapping[int, Commitment], msg: bytes
 ) -> bytes:
-    """What all binding factor inputs of a message begin with (4.4); the identifier follows."""
+    """Return the prefix of all binding factor inputs for a message (4.4). The identifier follows it."""
     encoded = encode_group_commitment_list(commitment_list)
     return (
         group_public_key.encoded
@@ -130,7 +141,7 @@ def binding_factor_prefix(
 
 
 def encode_group_commitment_list(commitment_list: Mapping[int, Commitment]) -> bytes:
-    """encode_group_commitment_list (4.3), in ascending order of identifiers."""
+    """Encode the commitments in ascending order of identifier (encode_group_commitment_list, 4.3)."""
     return b"".join(
         ED25519.encode_int(identifier) + commitment.hiding.encoded + commitment.binding.encoded
         for identifier, commitment in sorted(commitment_list.items())
@@ -138,11 +149,12 @@ def encode_group_commitment_list(commitment_list: Mapping[int, Commitment]) -> b
 
 
 def H1(m: bytes) -> int:
+    """Hash to a binding factor (6.1)."""
     return int.from_bytes(_hash(CONTEXT_STRING + b"rho", m), "little") % ED25519.order
 
 
 def H2(m: bytes) -> int:
-    """RFC 8032's own hash, without the context string, so that ordinary verifiers agree."""
+    """Hash to the challenge as RFC 8032 does, without the context string, for standard verifiers."""
     return int.from_bytes(_hash(b"", m), "little") % ED25519.order
 
 

@@ -1,5 +1,6 @@
-"""The signing protocols by name: whoever runs or finishes a signing session needs nothing but this file and
-mpc.signing.
+"""The entry points for threshold signing, which dispatch on the protocol name.
+
+Code that runs or finishes a signing session needs only this module and `mpc.signing`.
 """
 
 import secrets
@@ -31,9 +32,9 @@ from mpc.signing import (
 
 
 def check_item(protocol: str, statement: Statement, item: Item) -> None:
-    """Can holders of this set sign the item at all? Raises InvalidParameters that names its field.
+    """Check that the holders of a share set can sign `item`. Raises `InvalidParameters`, naming the field.
 
-    `start` refuses the same; whoever asks for a signature wants to know before anybody approves.
+    `start` rejects the same items. This function lets a requester find out before anyone approves.
     """
     curve = curve_named(SCHEMES[protocol].curve)
     try:
@@ -58,11 +59,11 @@ def start(
     pairs: Pairs | None = None,
     random: Callable[[int], bytes] = secrets.token_bytes,
 ) -> tuple[SigningMachine, SigningStep]:
-    """Begin to sign as the holder of `share`, signer `index`; the step has the bodies of round 0.
+    """Start signing as signer `index`, and return the machine and the step with its round 0 messages.
 
-    sign: with the signer's identity key; pairs: what goes with the share, for ECDSA; random: n -> n bytes
-    from a CSPRNG. Raises InvalidParameters, above all if the share is not of the context's set (R27);
-    RefreshNeeded if ECDSA lacks the pairs.
+    `sign` signs with the signer's identity key. `pairs` is the pairwise setup that belongs to `share`, for
+    ECDSA. `random(n)` returns n bytes from a CSPRNG. Raises `InvalidParameters`, in particular if `share` is
+    not from the context's share set (R27), or `RefreshNeeded` if ECDSA lacks `pairs`.
     """
     if context.paired:
         return EcdsaSigning.start(context, index, share, sign, pairs, random=random)
@@ -74,11 +75,11 @@ def start(
 def combine(
     context: SigningContext, statement: Statement, transcript: Mapping[int, Mapping[int, bytes]]
 ) -> tuple[Signature, ...]:
-    """The signatures, one for each item and each verified, from public data only; none of an export.
+    """Compute one verified signature for each item, from public data only. An export has no signatures.
 
-    statement: of the set that signs; transcript: round -> signer -> body, of all broadcast rounds. Raises
-    InvalidParameters; ProtocolAbort if there is no signature: FaultyParticipant names who is proved to have
-    cheated.
+    `statement` describes the share set that signs. `transcript` maps each broadcast round to the bodies by
+    signer index. Raises `InvalidParameters`, or `ProtocolAbort` if the messages yield no signature. Its
+    subclass `FaultyParticipant` names a signer that provably cheated.
     """
     context.check_set(statement)
     rounds = SCHEMES[context.protocol].rounds

@@ -1,9 +1,10 @@
-"""Encryption of one dealer's shares to one recipient; a complaint can open exactly this (R22).
+"""Public-key encryption ("sealing") of one dealer's shares to one recipient.
 
-X25519 from a single-use key to the recipient's key for this session and dealer, HKDF-SHA256 (RFC 5869),
-ChaCha20-Poly1305 (RFC 8439). Every message has a key of its own, so the nonce is zero: no counter exists that
-could repeat (TOB-SILA-6). A sealed message is the single-use public key (32), the ciphertext, and the tag
-(16).
+The scheme uses X25519 between an ephemeral key and the recipient's key for this session and dealer, then
+HKDF-SHA256 (RFC 5869) and ChaCha20-Poly1305 (RFC 8439). So a complaint can reveal the key of exactly one
+message (R22). Every message has its own key, so the nonce is zero and there is no counter that could repeat
+(TOB-SILA-6). A sealed message consists of the ephemeral public key (32 bytes), the ciphertext and the tag (16
+bytes).
 """
 
 import hashlib
@@ -21,7 +22,8 @@ KEY_SIZE = 32
 OVERHEAD = 32 + 16
 _NONCE = bytes(12)
 _PRIME = 2**255 - 19
-# The curve has 7 points of order 2, 4 or 8, its twist 3 of order 2 or 4; these are all their u.
+# The curve has 7 points of order 2, 4 or 8, and its twist has 3 points of order 2 or 4. These are all of
+# their u-coordinates.
 _SMALL_ORDER = (
     0,
     1,
@@ -32,7 +34,7 @@ _SMALL_ORDER = (
 
 
 def hkdf_sha256(secret: bytes, salt: bytes, info: bytes, size: int) -> bytes:
-    """RFC 5869 with SHA-256; size at most 8160 bytes."""
+    """Derive `size` bytes, at most 8160, with HKDF-SHA256 (RFC 5869)."""
     key = hmac.digest(salt or bytes(32), secret, hashlib.sha256)
     block, output = b"", b""
     for counter in range(1, -(-size // 32) + 1):
@@ -42,40 +44,41 @@ def hkdf_sha256(secret: bytes, salt: bytes, info: bytes, size: int) -> bytes:
 
 
 def public_key(private_key: bytes) -> bytes:
-    """The X25519 public key (32 bytes) of a private key (any 32 uniform bytes)."""
+    """Return the 32-byte X25519 public key for a private key, which is any 32 uniform bytes."""
     return bytes(sodium.crypto_scalarmult_base(private_key))
 
 
 def is_usable(recipient: bytes) -> bool:
-    """False for X25519 keys of small order, with which every exchange gives zero (RFC 7748, 6.1)."""
-    # As every exchange reads it: without the highest bit, and modulo the prime (RFC 7748, 5).
+    """Return False for an X25519 key of small order, with which every exchange gives zero (RFC 7748, 6.1)."""
+    # Decode the key as X25519 does: without the highest bit, and modulo the prime (RFC 7748, 5).
     return int.from_bytes(recipient, "little") % 2**255 % _PRIME not in _SMALL_ORDER
 
 
 def seal(plaintext: bytes, recipient: bytes, context: bytes, ephemeral: bytes) -> bytes:
-    """Encrypt to an X25519 public key; `ephemeral` is a private key used for this message only.
+    """Encrypt `plaintext` to the X25519 public key `recipient`, with `context` as associated data.
 
-    Raises InvalidPoint if the recipient's key is of small order.
+    `ephemeral` is a private key that is used for this message only. Raises `InvalidPoint` if the recipient's
+    key has small order.
     """
-    single_use = public_key(ephemeral)
+    ephemeral_public = public_key(ephemeral)
     try:
         shared = bytes(sodium.crypto_scalarmult(ephemeral, recipient))
     except SodiumError:
         raise InvalidPoint("recipient", "X25519 key of small order") from None
-    key = _key(shared, single_use, recipient, context)
-    return single_use + bytes(
+    key = _key(shared, ephemeral_public, recipient, context)
+    return ephemeral_public + bytes(
         sodium.crypto_aead_chacha20poly1305_ietf_encrypt(plaintext, context, _NONCE, key)
     )
 
 
 def unseal(sealed: bytes, private_key: bytes, context: bytes) -> bytes:
-    """Decrypt what `seal` made for this key and context. Raises DecryptionFailed."""
+    """Decrypt a message that `seal` encrypted for this key and context. Raises `DecryptionFailed`."""
     if len(sealed) < OVERHEAD:
         raise DecryptionFailed("too short")
-    single_use, ciphertext = sealed[:KEY_SIZE], sealed[KEY_SIZE:]
+    ephemeral_public, ciphertext = sealed[:KEY_SIZE], sealed[KEY_SIZE:]
     try:
-        shared = bytes(sodium.crypto_scalarmult(private_key, single_use))
-        key = _key(shared, single_use, public_key(private_key), context)
+        shared = bytes(sodium.crypto_scalarmult(private_key, ephemeral_public))
+        key = _key(shared, ephemeral_public, public_key(private_key), context)
         return bytes(sodium.crypto_aead_chacha20poly1305_ietf_decrypt(ciphertext, context, _NONCE, key))
     except (CryptoError, SodiumError):
         raise DecryptionFailed("wrong key, wrong context or altered bytes") from None
@@ -84,10 +87,11 @@ def unseal(sealed: bytes, private_key: bytes, context: bytes) -> bytes:
 def seal_for_all(
     plaintext: bytes, recipients: Sequence[bytes], context: bytes, random: Callable[[int], bytes]
 ) -> bytes:
-    """Encrypt one message to several X25519 keys: a fresh key, sealed for each of them, then the ciphertext.
+    """Encrypt one message to several X25519 public keys.
 
-    random: n -> n bytes from a CSPRNG. Nothing here makes the recipients see the same plaintext: a protocol
-    that needs that compares transcripts. Raises InvalidPoint as `seal`.
+    The result is a fresh content key, sealed for each recipient, followed by the ciphertext. `random(n)`
+    returns n bytes from a CSPRNG. The scheme does not guarantee that all recipients see the same plaintext,
+    so a protocol that needs this must compare transcripts. Raises `InvalidPoint` as `seal` does.
     """
     key = random(KEY_SIZE)
     keys = b"".join(seal(key, recipient, context, random(KEY_SIZE)) for recipient in recipients)
@@ -95,9 +99,9 @@ def seal_for_all(
 
 
 def unseal_for_all(sealed: bytes, position: int, count: int, private_key: bytes, context: bytes) -> bytes:
-    """What `seal_for_all` made for `count` recipients, of whom this one is at `position`, from 0.
+    """Decrypt a `seal_for_all` message as the recipient at zero-based `position` out of `count`.
 
-    Raises DecryptionFailed.
+    Raises `DecryptionFailed`.
     """
     size = KEY_SIZE + OVERHEAD
     key = unseal(sealed[position * size : (position + 1) * size], private_key, context)
@@ -108,6 +112,6 @@ def unseal_for_all(sealed: bytes, position: int, count: int, private_key: bytes,
         raise DecryptionFailed("altered bytes") from None
 
 
-def _key(shared: bytes, single_use: bytes, recipient: bytes, context: bytes) -> bytes:
-    info = encode_fields("quorate/seal/v1", single_use, recipient, context)
+def _key(shared: bytes, ephemeral_public: bytes, recipient: bytes, context: bytes) -> bytes:
+    info = encode_fields("quorate/seal/v1", ephemeral_public, recipient, context)
     return hkdf_sha256(shared, b"", info, KEY_SIZE)

@@ -1,4 +1,4 @@
-"""What only threshold ECDSA needs of libsecp256k1: a constant-time exchange and a hash to the curve."""
+"""The libsecp256k1 operations that only ECDSA signing needs: constant-time ECDH and hash-to-curve."""
 
 import hashlib
 
@@ -12,7 +12,7 @@ UNIFORM_SIZE = 64
 
 
 def diffie_hellman(scalar: bytes, point: Point) -> bytes:
-    """SHA-256 (32 bytes) of the compressed encoding of scalar * point, in constant time."""
+    """Return the SHA-256 hash of the compressed encoding of scalar * point, computed in constant time."""
     result = ffi.new("unsigned char[32]")
     if not lib.secp256k1_ecdh(GLOBAL_CONTEXT.ctx, result, point.raw, scalar, ffi.NULL, ffi.NULL):
         raise InvalidScalar("scalar", "not in [1, order - 1]")
@@ -20,15 +20,15 @@ def diffie_hellman(scalar: bytes, point: Point) -> bytes:
 
 
 def hash_point(point: Point) -> bytes:
-    """What `diffie_hellman` gives when its product is `point`."""
+    """Hash a point as `diffie_hellman` hashes its product, so that the two can be compared."""
     return hashlib.sha256(point.encoded).digest()
 
 
 def point_from_uniform(data: bytes) -> Point:
-    """A uniform point whose discrete logarithm nobody knows, from 64 uniform bytes.
+    """Map 64 uniform bytes to a uniform point whose discrete logarithm is unknown.
 
-    ElligatorSwift's decoding (BIP 324) of SwiftEC (ePrint 2022/759), which is indifferentiable from a random
-    oracle when its input is a hash.
+    This is the ElligatorSwift decoding (BIP 324) of SwiftEC (ePrint 2022/759), which is indifferentiable from
+    a random oracle if its input is a hash.
     """
     parsed = ffi.new(PARSED)
     lib.secp256k1_ellswift_decode(GLOBAL_CONTEXT.ctx, parsed, data)
@@ -36,5 +36,8 @@ def point_from_uniform(data: bytes) -> Point:
 
 
 def residue(data: bytes) -> bytes:
-    """32 public bytes as a scalar: a hash, or a point's x (SEC 1, 4.1.3). Raises InvalidScalar for 0."""
+    """Reduce 32 public bytes, such as a hash or an x-coordinate, modulo the order (SEC 1, 4.1.3).
+
+    Raises `InvalidScalar` if the result is 0.
+    """
     return SECP256K1.parse_scalar(SECP256K1.encode_int(int.from_bytes(data, "big")))

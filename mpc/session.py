@@ -1,4 +1,7 @@
-"""Who runs which protocol for what: every message, proof and certificate of a session is bound to it."""
+"""The session context of a dealing: its participants, protocol and purpose.
+
+Every message, proof and certificate of a session is bound to this context.
+"""
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
@@ -9,7 +12,8 @@ from mpc.encoding import HASH_SIZE, Reader, Writer, tagged_hash
 from mpc.errors import EncodingError, InvalidParameters
 
 MAX_PARTICIPANTS = 100
-# Pairs grow with the square: at 32 holders a round has 8 MB, which a node still gets in one answer.
+# The pairwise setup grows quadratically. With 32 holders a round has 8 MB, which still fits into one response
+# to a node.
 MAX_PAIRED = 32
 MAX_NAME = 64
 MAX_NODE_ID = 128
@@ -21,14 +25,14 @@ Sign = Callable[[bytes], bytes]
 
 
 class PairSetup(IntEnum):
-    """What the receivers make for each two of them. BASE_OT: what threshold ECDSA needs (mpc.pairs)."""
+    """The kind of setup that each two receivers run. Threshold ECDSA needs `BASE_OT` (`mpc.pairs`)."""
 
     NONE = 0
     BASE_OT = 1
 
 
 def pair_setup_for(curves: Collection[str], holders: int) -> PairSetup:
-    """What a new share set gets so that it can sign whatever its curves allow."""
+    """Return the pairwise setup for a new share set: `BASE_OT` if it has secp256k1 and is small enough."""
     return PairSetup.BASE_OT if "secp256k1" in curves and holders <= MAX_PAIRED else PairSetup.NONE
 
 
@@ -38,7 +42,7 @@ def _require(condition: bool, name: str, detail: str) -> None:
 
 
 def _require_int(value: object, low: int, high: int, name: str) -> None:
-    # bool is an int in Python; True must not pass for index 1.
+    # bool is a subclass of int in Python, but True must not pass as index 1.
     valid = isinstance(value, int) and not isinstance(value, bool) and low <= value <= high
     _require(valid, name, f"must be an integer from {low} to {high}")
 
@@ -58,7 +62,10 @@ def _without(index: int, indices: Iterable[int]) -> tuple[int, ...]:
 
 @dataclass(frozen=True)
 class Participant:
-    """A member of the roster. index: 1..n; verify_key: Ed25519, 32 bytes. Raises InvalidParameters."""
+    """An entry of the roster. `index` is in 1..n, and `verify_key` is a 32-byte Ed25519 public key.
+
+    The constructor raises `InvalidParameters`.
+    """
 
     index: int
     node_id: str
@@ -72,10 +79,10 @@ class Participant:
 
 @dataclass(frozen=True)
 class Dealer:
-    """Who deals in a reshare or an import. index: in this session; source_index: of its share in the source
-    set, 0 for an import, which has none.
+    """A participant that deals in a reshare or an import.
 
-    Raises InvalidParameters.
+    `index` is its index in this session. `source_index` is the index of its share in the source set, or 0 in
+    an import, which has no source set. The constructor raises `InvalidParameters`.
     """
 
     index: int
@@ -88,16 +95,23 @@ class Dealer:
 
 @dataclass(frozen=True)
 class SessionContext:
-    """All that the participants agreed on before the first message (R2, R20).
+    """The parameters of a dealing on which all participants agree before the first message (R2, R20).
 
-    domain: authority domain; protocol: name and version; digest: of the intent, 32 bytes; attempt: from 1;
-    role and epoch of the share set; manifest_hash: 32 bytes; previous_certificate_hash: the source set's in a
-    reshare, 32 bytes, else empty; threshold: holders needed; participants: indices exactly 1..n in order;
-    curves: a subset of CURVE_NAMES in that order; dealers: of a reshare, by source_index, of an import the
-    one who has the key, else empty and everybody deals; pure_dealers: how many participants, at the end, deal
-    and receive nothing. The others are the receivers, whose index is that of their share; pair_setup: see
-    pair_setup_for. threshold 1 needs allow_single, a local choice that is not part of the context's
-    identity. Raises InvalidParameters that names the field.
+    * `domain` is the authority domain, and `protocol` is the protocol's name and version.
+    * `digest` is the intent's digest (32 bytes), and `attempt` counts from 1.
+    * `role`, `epoch` and `manifest_hash` (32 bytes) describe the new share set.
+    * `previous_certificate_hash` identifies the source set of a reshare (32 bytes) and is otherwise empty.
+    * `threshold` is the number of holders needed to sign.
+    * `participants` must have exactly the indices 1..n, in order.
+    * `curves` is a subset of `CURVE_NAMES`, in that order.
+    * `dealers` lists the dealers of a reshare by `source_index`, or the key's owner in an import. It is empty
+      in a KeyGen, where every participant deals.
+    * `pure_dealers` is the number of participants at the end of the list that deal but receive nothing. The
+      others are the receivers, and a receiver's index is also the index of its share.
+    * `pair_setup` is described at `pair_setup_for`.
+    * `allow_single` permits a threshold of 1. It is a local choice and not part of the context's identity.
+
+    The constructor raises `InvalidParameters`, which names the invalid field.
     """
 
     domain: str
@@ -156,11 +170,13 @@ class SessionContext:
         dealers = self.dealers
         valid = type(dealers) is tuple and all(type(dealer) is Dealer for dealer in dealers)
         _require(valid, "dealers", "must be a tuple of Dealer")
-        special = self.protocol in (RESHARE, IMPORT)
-        _require(bool(dealers) == special, "dealers", f"exist in {RESHARE} and {IMPORT} and only there")
+        has_dealer_list = self.protocol in (RESHARE, IMPORT)
+        _require(
+            bool(dealers) == has_dealer_list, "dealers", f"exist in {RESHARE} and {IMPORT} and only there"
+        )
         reshare = self.protocol == RESHARE
         _require(self.has_source == reshare, "previous_certificate_hash", f"goes with {RESHARE}")
-        # Test 34: a share that is counted twice would not lie on the dealers' polynomial.
+        # A share that is counted twice would break the interpolation of the dealers' shares (test 34).
         sources = [dealer.source_index for dealer in dealers]
         _require(sources == sorted(set(sources)), "dealers.source_index", "must be distinct and in order")
         if self.protocol == IMPORT:
@@ -175,12 +191,12 @@ class SessionContext:
 
     @property
     def size(self) -> int:
-        """n, the number of participants."""
+        """Return n, the number of participants."""
         return len(self.participants)
 
     @property
     def has_source(self) -> bool:
-        """Are the dealers' constants pinned by the certificate of an earlier set?"""
+        """Return whether the certificate of an earlier share set pins the dealers' constant terms."""
         return bool(self.previous_certificate_hash)
 
     @property
@@ -189,7 +205,7 @@ class SessionContext:
 
     @property
     def receivers(self) -> int:
-        """How many participants hold a share of the new set: 1..receivers."""
+        """Return the number of holders of the new share set. Their indices are 1..receivers."""
         return self.size - self.pure_dealers
 
     @property
@@ -198,7 +214,7 @@ class SessionContext:
 
     @property
     def dealer_indices(self) -> tuple[int, ...]:
-        """Who deals, in index order."""
+        """Return the indices of all participants that deal, in ascending order."""
         return tuple(sorted(dealer.index for dealer in self.dealers)) or tuple(self.indices)
 
     def others(self, index: int) -> tuple[int, ...]:
@@ -214,7 +230,7 @@ class SessionContext:
         return self.participants[index - 1].verify_key
 
     def encode(self) -> bytes:
-        """The one encoding of these fields (allow_single excepted)."""
+        """Return the canonical encoding of all fields except `allow_single`."""
         writer = Writer().u8(1, "version").text(self.domain, MAX_NAME).text(self.protocol, MAX_NAME)
         writer.fixed(self.digest, HASH_SIZE).u32(self.attempt).text(self.role, MAX_NAME).u32(self.epoch)
         writer.fixed(self.manifest_hash, HASH_SIZE).variable(self.previous_certificate_hash, HASH_SIZE)
@@ -230,14 +246,17 @@ class SessionContext:
         return writer.u16(self.pure_dealers).u8(self.pair_setup).done()
 
     def session_id(self) -> bytes:
-        """T_0 of the transcript, 32 bytes; ssid (R20) follows from it and every participant's nonce."""
+        """Return the 32-byte initial transcript hash T_0.
+
+        The ssid is derived from it and from every participant's nonce (R20).
+        """
         return tagged_hash("quorate/session/v1", self.encode())
 
 
 def read_context(reader: Reader) -> SessionContext:
-    """Read `SessionContext.encode()`. threshold 1 is accepted: policy is applied when a session starts.
+    """Parse the result of `SessionContext.encode`. Raises `EncodingError`.
 
-    Raises EncodingError.
+    A threshold of 1 is accepted here, because that policy is applied when a session starts.
     """
     if reader.u8("context.version") != 1:
         raise EncodingError("context.version", "is not known")

@@ -1,8 +1,9 @@
-"""Threshold signing: who signs what with which share set, and what the three protocols have in common.
+"""The types that the threshold signing protocols share: contexts, items, signatures and the machine
+interface.
 
-t or more holders of one certified share set sign a batch of items in one session (R27). A signing machine
-lives in memory only: a restart aborts the session, so that no nonce can ever be used twice (R23). Pairwise
-bodies may be read by anybody without harm; the runner seals them for their recipient all the same.
+In one session, t or more holders of one certified share set sign a batch of items (R27). A signing machine
+exists only in memory. A restart aborts the session, so that no nonce can ever be used twice (R23). Pairwise
+messages need no secrecy, but the runner encrypts them to their recipient anyway.
 """
 
 from collections.abc import Mapping
@@ -20,33 +21,38 @@ from mpc.session import MAX_NAME, MAX_NODE_ID, MAX_PARTICIPANTS, VERIFY_KEY_SIZE
 from mpc.xpub import COBO, ExtendedPublicKey
 
 SIGN_ECDSA, SIGN_BIP340, SIGN_ED25519 = "sign-ecdsa/2", "sign-bip340/1", "sign-ed25519/1"
-# The same as sign-ed25519/1 with other children of the root key.
+# This equals sign-ed25519/1, but derives child keys by Cobo's rule.
 SIGN_ED25519_COBO = "sign-ed25519-cobo/1"
-# What nodes of version 0.1 sign with (mpc.ecdsa_messages.VERSIONS has the differences).
+# Nodes of release 0.1 sign with this version. `mpc.ecdsa_messages.VERSIONS` lists the differences.
 SIGN_ECDSA_1 = "sign-ecdsa/1"
-# No signature, but the same people with the same shares in the same kind of session (mpc.export).
+# An export signs nothing, but runs in the same kind of session with the same holders and shares
+# (`mpc.export`).
 EXPORT = "export/1"
-# One signature for each curve, which proves that the signers can use the key (mpc.key_proof).
+# A key proof is one signature for each curve, which proves that the signers can use the key
+# (`mpc.key_proof`).
 KEY_PROOF = "key-proof/1"
 MAX_ITEMS = 64
 MAX_MESSAGE = 128 * 1024
 MAX_STEPS, MAX_TWEAKS = 255, 8
-# The attempt whose first messages came with the signers' approvals.
+# The number of the attempt whose round 0 messages are sent together with the signers' approvals.
 EARLY = 0
 
 
 class Delivery(Enum):
-    """How the bodies of a round travel: one from each signer for all, or one from each signer for each
-    other."""
+    """How a round's messages are sent: each signer broadcasts one, or sends one to each other signer."""
 
     BROADCAST = "broadcast"
     PAIRWISE = "pairwise"
 
 
 class Scheme(NamedTuple):
-    """curve: whose shares are used, empty for all; rounds: how the bodies of each round travel; paired:
-    whether it needs what goes with a share for ECDSA (mpc.pairs); rule: for children (mpc.xpub); early:
-    whether round 0 may leave before the others have approved (docs/protocol.md has the arguments)."""
+    """The properties of a signing protocol.
+
+    `curve` names the curve whose shares are used, or is empty for all curves. `rounds` gives the delivery of
+    each round. `paired` says whether the protocol needs the pairwise setup (`mpc.pairs`). `rule` is the child
+    key derivation rule (`mpc.xpub`). `early` says whether round 0 may be sent before the other holders have
+    approved; docs/protocol.md explains why that is safe.
+    """
 
     curve: str
     rounds: tuple[Delivery, ...]
@@ -76,7 +82,9 @@ def _require(condition: bool, name: str, detail: str) -> None:
 
 
 class Tweak(NamedTuple):
-    """One step of BIP 445's tweaking. scalar: 32 bytes, big-endian; x_only: as BIP 341 tweaks, else plain."""
+    """A BIP 445 tweak. `scalar` has 32 bytes, big-endian. `x_only` selects an x-only (BIP 341) or plain
+    tweak.
+    """
 
     scalar: bytes
     x_only: bool
@@ -84,10 +92,11 @@ class Tweak(NamedTuple):
 
 @dataclass(frozen=True)
 class Item:
-    """One thing to sign.
+    """One message to sign, with the path and tweaks of its key.
 
-    message: for ECDSA the 32-byte hash, for an export the recipient's X25519 key, else the message itself;
-    path: non-hardened steps from the root key; tweaks: BIP340 only, applied after the path, in order.
+    `message` is the 32-byte hash for ECDSA, the recipient's X25519 key for an export, and otherwise the
+    message itself. `path` lists non-hardened steps from the root key. `tweaks` exist only for BIP340 and are
+    applied in order after the path.
     """
 
     message: bytes
@@ -97,11 +106,12 @@ class Item:
 
 @dataclass(frozen=True)
 class SigningContext:
-    """All that the signers agreed on before the first message (R2, R20, R27).
+    """The parameters on which all signers agree before the first message (R2, R20, R27).
 
-    domain: authority domain; protocol: one of SCHEMES; digest: of the intent, 32 bytes; attempt: from 1, or
-    EARLY; certificate_hash: the share set that signs, 32 bytes; signers: distinct, by index, which is that of
-    their share; items: 1 to 64. Raises InvalidParameters that names the field.
+    `domain` is the authority domain, and `protocol` is a key of `SCHEMES`. `digest` is the intent's digest
+    and `certificate_hash` identifies the share set that signs; each has 32 bytes. `attempt` counts from 1 or
+    is `EARLY`. `signers` are distinct and sorted by index, which is the index of their share. There are 1 to
+    64 `items`. The constructor raises `InvalidParameters`, which names the invalid field.
     """
 
     domain: str
@@ -119,7 +129,7 @@ class SigningContext:
         _require(type(self.attempt) is int and EARLY <= self.attempt < 2**32, "attempt", "must be 0 or more")
         _require(1 <= len(self.signers) <= MAX_PARTICIPANTS, "signers", f"must be 1 to {MAX_PARTICIPANTS}")
         indices = [signer.index for signer in self.signers]
-        # Test 67: a share that is counted twice would not lie on the polynomial.
+        # A share that is counted twice would break the interpolation (test 67).
         _require(indices == sorted(set(indices)), "signers.index", "must be distinct and in order")
         _require(1 <= len(self.items) <= MAX_ITEMS, "items", f"must be 1 to {MAX_ITEMS}")
         for item in self.items:
@@ -135,7 +145,7 @@ class SigningContext:
 
     @property
     def paired(self) -> bool:
-        """Whether each two signers use the secrets that they have in common (R31)."""
+        """Return whether the protocol uses the signers' pairwise secrets (R31)."""
         return SCHEMES[self.protocol].paired
 
     @property
@@ -144,7 +154,7 @@ class SigningContext:
 
     @property
     def participants(self) -> tuple[Participant, ...]:
-        """The signers, by the name that every session has for who is in it."""
+        """Return the signers, under the attribute name that a dealing's context uses."""
         return self.signers
 
     @property
@@ -158,21 +168,21 @@ class SigningContext:
         return next(signer.verify_key for signer in self.signers if signer.index == index)
 
     def check_set(self, statement: Statement) -> None:
-        """Is this the share set that signs, and are the signers enough of its holders?
+        """Check that `statement` describes the share set that signs, and that enough of its holders sign.
 
-        Raises InvalidParameters.
+        Raises `InvalidParameters`.
         """
         same = self.certificate_hash == statement.certificate_hash()
-        # R27: shares of two sets never meet in one signature.
+        # Shares from two different sets must never be combined in one signature (R27).
         _require(same, "certificate_hash", "is another share set's")
         _require(self.domain == statement.context.domain, "domain", "is not the share set's")
-        # Test 67.
+        # The signers must be holders of the set and must reach its threshold (test 67).
         size, threshold = statement.context.receivers, statement.context.threshold
         _require(self.indices[-1] <= size, "signers.index", "is no holder's")
         _require(len(self.signers) >= threshold, "signers", f"must be {threshold} or more")
 
     def encode(self) -> bytes:
-        """The one encoding of these fields."""
+        """Return the canonical encoding of all fields."""
         writer = Writer().u8(1, "version").text(self.domain, MAX_NAME).text(self.protocol, MAX_NAME)
         writer.fixed(self.digest, HASH_SIZE).u32(self.attempt).fixed(self.certificate_hash, HASH_SIZE)
         writer.u16(len(self.signers))
@@ -190,7 +200,7 @@ class SigningContext:
         return writer.done()
 
     def session_id(self) -> bytes:
-        """32 bytes; every hash and nonce of the session is bound to it."""
+        """Return the 32-byte session id, to which every hash and nonce of the session is bound."""
         return self._session_id
 
     @cached_property
@@ -200,10 +210,11 @@ class SigningContext:
 
 @dataclass(frozen=True)
 class Signature:
-    """One verified signature.
+    """A verified signature with its public key.
 
-    signature: 64 bytes: r || s with low s (ECDSA), BIP340, or RFC 8032; public_key: what it verifies with: 33
-    bytes compressed (ECDSA), 32 x-only (BIP340), 32 (Ed25519); recovery_id: ECDSA's, 0 to 3, else 0.
+    `signature` has 64 bytes: r || s with low s for ECDSA, otherwise as in BIP340 or RFC 8032. `public_key`
+    has 33 bytes (compressed) for ECDSA, 32 bytes (x-only) for BIP340, and 32 bytes for Ed25519. `recovery_id`
+    is 0 to 3 for ECDSA and 0 otherwise.
     """
 
     signature: bytes
@@ -213,34 +224,35 @@ class Signature:
 
 @dataclass(frozen=True)
 class SigningStep:
-    """What a machine wants done. outgoing: send these; signatures: one for each item, once it is finished."""
+    """The output of a signing machine: `outgoing` messages, or finally one signature for each item."""
 
     outgoing: tuple[Outgoing, ...] = ()
     signatures: tuple[Signature, ...] = ()
 
 
 class SigningMachine(Protocol):
-    """One signer's run; the constructors are the protocols' own."""
+    """One signer's state machine for a signing session. Each protocol has its own constructor."""
 
     @property
     def round(self) -> int:
-        """The round whose bodies the machine waits for."""
+        """Return the round whose messages the machine is waiting for."""
 
     @property
     def finished(self) -> bool:
-        """True once a step carried the signatures."""
+        """Return whether a step has delivered the signatures."""
 
     def receive(self, bodies: Mapping[int, bytes]) -> SigningStep:
-        """Take the bodies of all other signers for `round`, by index, and advance exactly one round.
+        """Process all other signers' bodies for `round`, by index, and advance exactly one round.
 
-        Raises ProtocolAbort, which ends the session for good; FaultyParticipant names who cheated.
+        Raises `ProtocolAbort`, which ends the session permanently. Its subclass `FaultyParticipant` names the
+        signer that cheated.
         """
 
 
 def spend_nonce(curve: Curve, secnonce: bytearray) -> tuple[bytes, bytes]:
-    """The two scalars of a secret nonce, which becomes all zeros: a second call fails (test 60).
+    """Return the two scalars of a secret nonce and overwrite it with zeros, to prevent reuse (test 60).
 
-    Raises InvalidParameters.
+    Raises `InvalidParameters` if the nonce is invalid or has been used before.
     """
     secret, secnonce[:] = bytes(secnonce), bytes(2 * SCALAR_SIZE)
     try:
@@ -252,21 +264,23 @@ def spend_nonce(curve: Curve, secnonce: bytearray) -> tuple[bytes, bytes]:
 def derive(
     statement: Statement, curve: Curve, path: tuple[int, ...], rule: str = ""
 ) -> tuple[Point, bytes | None]:
-    """The public key at a non-hardened path, and the scalar that leads to it from the root's; None for 0.
+    """Return the child public key at a non-hardened `path`, and the scalar offset from the root key.
 
-    rule: for children (mpc.xpub). Adding the scalar to each share makes shares of the child key (Shamir).
-    Raises InvalidParameters for a hardened step, and what ExtendedPublicKey.child raises.
+    The offset is None if it is 0. Adding it to each Shamir share gives shares of the child key. `rule` is the
+    child key derivation rule (`mpc.xpub`). Raises `InvalidParameters` for a hardened step, and the exceptions
+    of `ExtendedPublicKey.child`.
     """
     root = statement.result(curve.name)
     key, tweak = _descend(curve, root.root_key, root.chain_code, rule, path)
     return key.point, tweak
 
 
-# A batch signs with neighbouring keys: their common path is walked once.
+# The items of a batch often use neighbouring keys. The cache derives their common path only once.
 @lru_cache(maxsize=1024)
 def _descend(
     curve: Curve, root_key: bytes, chain_code: bytes, rule: str, path: tuple[int, ...]
 ) -> tuple[ExtendedPublicKey, bytes | None]:
+    """Return the extended public key at `path` and its total scalar offset from the root key."""
     if not path:
         return ExtendedPublicKey(curve.name, root_key, chain_code, rule=rule), None
     parent, total = _descend(curve, root_key, chain_code, rule, path[:-1])
@@ -279,5 +293,5 @@ def _descend(
 
 
 def is_low(s: bytes) -> bool:
-    """Is this ECDSA s at most half the order (BIP 146)?"""
+    """Return whether an ECDSA s is at most half the group order (BIP 146)."""
     return int.from_bytes(s, "big") <= SECP256K1.order // 2

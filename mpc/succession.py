@@ -1,4 +1,4 @@
-"""How share sets follow one another: the certificates from an anchor to the set in use (R3, R6, R25)."""
+"""Verification of the certificate chain from a trust anchor to the share set in use (R3, R6, R25)."""
 
 from collections.abc import Container, Mapping
 from itertools import pairwise
@@ -9,17 +9,17 @@ from mpc.reshare_rules import check_source
 
 
 def check_succession(certificate: Certificate, predecessor: Certificate) -> None:
-    """Did exactly t holders of the predecessor deal this set, of the same root keys and chain codes?
+    """Check that exactly t holders of `predecessor` dealt this set, with the same root keys and chain codes.
 
-    Both are verified by the caller, who also judges which set may follow which (group, role, epoch, what was
-    approved). Raises InvalidCertificate.
+    The caller must verify both certificates, and must decide which set may follow which (by group, role,
+    epoch and approvals). Raises `InvalidCertificate`.
     """
-    statement, before = certificate.statement, predecessor.statement
+    statement, previous = certificate.statement, predecessor.statement
     try:
-        check_source(statement.context, before)
+        check_source(statement.context, previous)
     except InvalidParameters as error:
         raise InvalidCertificate(error.field, error.detail) from None
-    for result, earlier in zip(statement.curves, before.curves, strict=True):
+    for result, earlier in zip(statement.curves, previous.curves, strict=True):
         if result.root_key != earlier.root_key:
             raise InvalidCertificate("root_key", f"{result.curve}: is not the predecessor's")
         if result.chain_code != earlier.chain_code:
@@ -29,28 +29,31 @@ def check_succession(certificate: Certificate, predecessor: Certificate) -> None
 def verify_path(
     certificates: Mapping[bytes, Certificate], tip: bytes, trusted: Container[bytes]
 ) -> tuple[Certificate, ...]:
-    """Verify the set `tip` and its predecessors until one whose hash the caller trusts.
+    """Verify the certificate with the hash `tip` and its predecessors, back to a hash in `trusted`.
 
-    certificates: by hash, whatever somebody offers; tip, trusted: certificate hashes, 32 bytes. Returns the
-    path, tip first, trusted certificate last. Raises InvalidCertificate.
+    `certificates` maps 32-byte hashes to certificates and may come from an untrusted source. Returns the
+    chain, with the tip first and the trusted certificate last. Raises `InvalidCertificate`.
     """
     path: list[Certificate] = []
-    wanted = tip
-    # Each step uses up one certificate, so that offered ones that point in a circle end it too.
+    next_hash = tip
+    # The number of steps is limited to the number of certificates, so that a cycle also ends the loop.
     for _ in range(len(certificates)):
-        certificate = certificates.get(wanted)
-        if certificate is None or certificate.hash() != wanted:
+        certificate = certificates.get(next_hash)
+        if certificate is None or certificate.hash() != next_hash:
             break
         path.append(certificate)
-        if wanted in trusted:
+        if next_hash in trusted:
             _verify_hops(path)
             return tuple(path)
-        wanted = certificate.statement.context.previous_certificate_hash
+        next_hash = certificate.statement.context.previous_certificate_hash
     raise InvalidCertificate("path", "does not lead to a trusted certificate")
 
 
 def _verify_hops(path: list[Certificate]) -> None:
-    """path: tip first. From the trusted end on, so that the first invented certificate ends the work."""
+    """Verify a chain that is given tip first.
+
+    Verification starts at the trusted end, so that the first forged certificate stops the work.
+    """
     path[-1].verify()
     for predecessor, certificate in pairwise(reversed(path)):
         check_succession(certificate, predecessor)

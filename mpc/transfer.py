@@ -1,4 +1,4 @@
-"""Who is who in an oblivious transfer: the part that every hash of the layers above it binds."""
+"""The session and roles of an oblivious transfer (OT), to which all hashes of the OT layers are bound."""
 
 import hashlib
 from typing import NamedTuple
@@ -7,10 +7,10 @@ from mpc.encoding import encode_fields, encode_first, tagged_hash
 
 
 class Transfer(NamedTuple):
-    """One direction between two participants.
+    """One direction of oblivious transfer between two participants.
 
-    session: 32 bytes that name the session; sender, receiver: indices of the oblivious transfer's parties. In
-    an extension the roles of the base transfers are the other way round.
+    `session` is a 32-byte session id. `sender` and `receiver` are the indices of the two OT parties. An OT
+    extension has the opposite roles to its base transfers.
     """
 
     session: bytes
@@ -18,15 +18,18 @@ class Transfer(NamedTuple):
     receiver: int
 
     def hash(self, tag: str, *fields: bytes) -> bytes:
-        """32 bytes, bound to session and both roles (test 74)."""
+        """Return a 32-byte tagged hash of `fields` that is bound to the session and both roles (test 74)."""
         return tagged_hash(tag, *self._identity, *fields)
 
     def uniform(self, tag: str, *fields: bytes) -> bytes:
-        """64 bytes, bound likewise."""
+        """Return a 64-byte tagged hash of `fields` that is bound to the session and both roles."""
         return hashlib.sha512(encode_fields(tag, *self._identity, *fields)).digest()
 
     def first(self, tag: str, more: int) -> bytes:
-        """What `hash` and `uniform` take in before the first of `more` fields (mpc.encoding.encode_first)."""
+        """Return the encoded input of `hash` and `uniform` that precedes `more` further fields.
+
+        See `mpc.encoding.encode_first`.
+        """
         return encode_first(tag, len(self._identity) + more, *self._identity)
 
     @property

@@ -1,9 +1,9 @@
-"""A universal hash that is linear over GF(2), for bit strings that two parties share by XOR.
+"""A universal hash that is linear over GF(2), for bit strings that two parties hold as XOR shares.
 
-GHASH (NIST SP 800-38D) is a polynomial in a secret point of GF(2^128) with the message as coefficients: two
-messages of m blocks collide with probability (m + 1) / 2^128. Two independent points make that its square. An
-AES-GCM tag without plaintext is GHASH plus a constant, which the tag of the zero string takes away, so the
-work is done by the library's own carry-less multiplication.
+GHASH (NIST SP 800-38D) evaluates a polynomial, whose coefficients are the message, at a secret point of
+GF(2^128). Two messages of m blocks collide with probability (m + 1) / 2^128, and two independent points
+square that probability. An AES-GCM tag without plaintext is GHASH plus a constant, which XOR with the tag of
+the all-zero string removes. So the library's own carry-less multiplication does the work.
 """
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -15,7 +15,7 @@ _NONCE = bytes(12)
 
 
 def linear_hashes(key: bytes, messages: Bits) -> Bits:
-    """One row of 32 bytes for each row; key: 64 bytes chosen after the messages."""
+    """Hash each row of `messages` to 32 bytes. The 64-byte `key` must be chosen after the messages."""
     first, second = AESGCM(key[:32]).encrypt, AESGCM(key[32:]).encrypt
     tags = []
     for message in (bytes(messages.shape[1]), *to_rows(messages)):

@@ -1,17 +1,20 @@
-"""Products shared between two signers: the random vector OLE of DKLs23 (ePrint 2023/765, Protocol 5.2).
+"""Two-party multiplication: the random vector OLE (VOLE) of DKLs23 (ePrint 2023/765, Protocol 5.2).
 
-The multiplier (Alice) has two scalars a; the chooser (Bob) gets a random b; afterwards they hold c and d with
-c + d = a * b for each. Bob's b is the inner product of his choice bits with a public gadget vector. In
-transfer j Alice has two pads and Bob the one of his bit; a correction turns them into shares of bit * a.
+Alice has two scalars a, and Bob gets a random scalar b. Afterwards they hold additive shares c and d with c +
+d = a * b for each a. Bob's b is the inner product of his choice bits with a public gadget vector. In transfer
+j, Alice has two pads and Bob has the pad for his bit. A correction turns the pads into shares of bit * a.
 
-There are more bits than b has: an Alice who cheats learns some by surviving guesses, and b must stay near to
-uniform all the same. The paper took 416 = 256 + 2 * 80. Its proof was corrected since (ePrint 2026/654): 80
-bits of statistical security need 454, and 416 have 69.8. A third pad carries a random scalar under the same
-bit, against which a random combination of both products is checked: one scalar is enough, as the order is
-near 2^256. That combination has to depend on everything that was sent for the transfers (ePrint 2026/976).
+There are more choice bits than b has bits. A cheating Alice can learn some of them by guessing and passing
+the check, and b must still stay close to uniform. The paper used 416 = 256 + 2 * 80 transfers. Its proof has
+since been corrected (ePrint 2026/654): 80 bits of statistical security need 454 transfers, and 416 give 69.8
+bits.
 
-numpy and Python integers do this arithmetic, so it is not constant time; all of its secrets but Alice's
-scalars live for one product only.
+A third pad carries a random scalar under the same bit, which masks a random linear combination of both
+products for the consistency check. One such scalar suffices, because the order is close to 2^256. The
+combination must depend on everything that was sent for the transfers (ePrint 2026/976).
+
+This arithmetic uses numpy and Python integers, so it is not constant-time. Except for Alice's scalars, all of
+its secrets are used for one product only.
 """
 
 import hashlib
@@ -39,7 +42,7 @@ Random = Callable[[int], bytes]
 
 @dataclass(frozen=True, repr=False)
 class Wanted:
-    """Bob's secrets. factors: b for each item."""
+    """Bob's secrets for a batch of products. `factors` holds his scalar b for each item."""
 
     columns: Columns
     factors: tuple[bytes, ...]
@@ -47,17 +50,17 @@ class Wanted:
 
 @cache
 def gadget(transfers: int) -> Limbs:
-    """The public vector: uniform scalars that nobody chose."""
+    """Return the public gadget vector, whose uniform scalars are derived from a fixed hash."""
     size = transfers * SCALAR_SIZE
     return decode(hashlib.shake_256(encode_fields("quorate/gadget/v1")).digest(size))
 
 
 @dataclass(frozen=True)
 class Products:
-    """The products of one version of the protocol.
+    """The VOLE of one protocol version.
 
-    transfers: that one b needs, a multiple of 8; bound: whether the combination that is checked depends on
-    Bob's whole request.
+    `transfers` is the number of oblivious transfers for one b, a multiple of 8. `bound` says whether the
+    challenge of the consistency check depends on Bob's whole request.
     """
 
     transfers: int
@@ -73,13 +76,16 @@ class Products:
 
     @property
     def size(self) -> int:
-        """Of Alice's message for one item."""
+        """Return the size in bytes of Alice's message for one item."""
         return self.corrections_size + SCALAR_SIZE + HASH_SIZE
 
     def want(
         self, transfer: Transfer, nonce: bytes, seeds: Offered, items: int, random: Random
     ) -> tuple[Wanted, bytes]:
-        """Bob draws a factor for each item and asks for the transfers; nonce: his, fresh."""
+        """Run Bob's first step: draw b for each item, and return his secrets and his OT extension request.
+
+        `nonce` is Bob's fresh nonce.
+        """
         choices = random(self.choices_size * items)
         columns, message = request(transfer, nonce, seeds, choices, random(MASK_SIZE))
         bits = unpack(choices).reshape(items, self.transfers)
@@ -89,9 +95,9 @@ class Products:
     def multiply(
         self, transfer: Transfer, correlation: Correlation, item: int, inputs: Sequence[bytes], random: Random
     ) -> tuple[Scalars, bytes]:
-        """Alice's shares of her two scalars times Bob's factor of this item, and her message.
+        """Run Alice's step for one item: return her shares of `inputs` times Bob's b, and her message.
 
-        transfer: of a session that covers a fresh nonce of hers.
+        The session of `transfer` must cover a fresh nonce of Alice.
         """
         binding = _binding(transfer, correlation.challenge, item)
         zeros, ones = (b"".join(each) for each in sender_pads(binding, correlation, self._used(item)))
@@ -105,27 +111,33 @@ class Products:
         return (_encode(-left), _encode(-right)), corrections + _encode(opened) + proof
 
     def complete(self, transfer: Transfer, wanted: Wanted, item: int, message: bytes) -> Scalars:
-        """Bob's shares of Alice's two scalars times his factor of this item; message: hers, `size` bytes.
+        """Run Bob's last step for one item: return his shares of Alice's two scalars times his b.
 
-        Raises BannedParticipant if she did not use one pair of scalars in all transfers (test 69).
+        `message` is Alice's message of `size` bytes. Raises `BannedParticipant` if she did not use the same
+        two scalars in all transfers (test 69).
         """
         corrections, proof = message[: self.corrections_size], message[-HASH_SIZE:]
         opened = int.from_bytes(message[self.corrections_size : -HASH_SIZE], "big")
         first, second = self._challenges(transfer, wanted.columns.transcript, item, corrections)
         used = self._used(item)
         bits = unpack(wanted.columns.choices)[used].reshape(-1, 1)
-        known = pads(_binding(transfer, wanted.columns.challenge, item), wanted.columns.rows[used])
-        held = decode(b"".join(known), PAD_SIZE) + bits * decode(corrections, PAD_SIZE)
-        combined, (left, right) = self._sums(held, first, second)
+        own_pads = pads(_binding(transfer, wanted.columns.challenge, item), wanted.columns.rows[used])
+        shares = decode(b"".join(own_pads), PAD_SIZE) + bits * decode(corrections, PAD_SIZE)
+        combined, (left, right) = self._sums(shares, first, second)
         if _digest(transfer, item, combined + bits * decode(_encode(-opened))) != proof:
             raise BannedParticipant(transfer.sender, "product_check", "the scalars differ between transfers")
         return _encode(left), _encode(right)
 
     def _used(self, item: int) -> slice:
+        """Return the slice of the batch's transfers that belongs to `item`."""
         return slice(item * self.transfers, (item + 1) * self.transfers)
 
     def _sums(self, rows: Limbs, first: int, second: int) -> tuple[Limbs, list[int]]:
-        """The random combination of each transfer's three scalars; the first two times the gadget vector."""
+        """Return the check values and the gadget sums for `rows`, which hold three scalars for each transfer.
+
+        A check value is the random linear combination of one row. The gadget sums are the inner products of
+        the first two columns of scalars with the gadget vector.
+        """
         factors = rows[:, : 2 * LIMBS]
         combined = combine(factors, (first, second)) + rows[:, 2 * LIMBS :]
         return combined, inner_products(gadget(self.transfers), factors)
@@ -133,6 +145,7 @@ class Products:
     def _challenges(
         self, transfer: Transfer, transcript: bytes, item: int, corrections: bytes
     ) -> tuple[int, int]:
+        """Return the two Fiat-Shamir coefficients of the consistency check."""
         number = item.to_bytes(2, "big")
         if self.bound:
             wide = transfer.uniform("quorate/product-challenge/v2", transcript, number, corrections)
@@ -146,8 +159,9 @@ def _binding(transfer: Transfer, challenge: bytes, item: int) -> bytes:
 
 
 def _blinded(value: bytes, random: Random) -> int:
-    # One of 2^64 integers that stand for this scalar, all of the same length: the time of what Python does
-    # with them does not follow the scalar's leading zeros.
+    """Return a secret scalar as an integer, plus a random multiple of the order."""
+    # The 64-bit multiplier has its top bit set, so the length of the result, and the time that Python takes
+    # to compute with it, do not depend on the scalar's leading zeros.
     return int.from_bytes(value, "big") + ORDER * (int.from_bytes(random(8), "big") | 1 << 63)
 
 
