@@ -1,6 +1,7 @@
-"""The client of the API, a package of its own: `quorate_client` where it is installed (docs/client.md).
+"""The Python client for Quorate's API, installed as the separate package `quorate_client` (docs/client.md).
 
-It imports nothing else of the project, and itself by relative names, for it has two.
+The package imports nothing else from the project. It uses relative imports, because it is called `client` in
+the repository and `quorate_client` when it is installed.
 """
 
 from .answers import Address, Descriptors, Explanation, Signature, Signed

@@ -1,4 +1,4 @@
-"""What the site answers, typed."""
+"""Typed views of the coordinator's API responses."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ Answer = Mapping[str, Any]
 
 @dataclass(frozen=True)
 class Address:
-    """Where a vault is paid. path: what signs for it."""
+    """A receiving address of a vault, with the derivation `path` of the key that signs for it."""
 
     path: str
     address: str
@@ -18,9 +18,10 @@ class Address:
 
 @dataclass(frozen=True)
 class Descriptors:
-    """By which programs of Bitcoin watch a vault's addresses of one kind and build payments.
+    """The output descriptors with which Bitcoin wallets watch one address type of a vault and build payments.
 
-    both: for receiving and change; receiving, change: the same apart, as older programs want it.
+    `both` covers receiving and change addresses. `receiving` and `change` are the same two branches as
+    separate descriptors, which older wallets need.
     """
 
     both: str
@@ -30,7 +31,7 @@ class Descriptors:
 
 @dataclass(frozen=True)
 class Explanation:
-    """Why a request is where it is, and what to do."""
+    """An explanation of a request's state (`summary`) and of what to do about it (`next`)."""
 
     summary: str
     next: str
@@ -38,7 +39,7 @@ class Explanation:
 
 @dataclass(frozen=True)
 class Signature:
-    """As the nodes made it. recovery_id: of ECDSA alone."""
+    """A raw signature as the signer nodes produced it. Only ECDSA signatures have a `recovery_id`."""
 
     path: str
     public_key: bytes
@@ -48,10 +49,11 @@ class Signature:
 
 @dataclass(frozen=True)
 class Signed:
-    """What a signature was made for, ready to use; empty where it is something else.
+    """A signed payload that is ready to use. The fields that do not apply to the payload's type are empty.
 
-    transaction: to send; signature: of a text or typed data for Ethereum; psbt: with its signatures, Base64;
-    next_scheme: "" unless the vault has to sign more of this PSBT: ask for it once more.
+    `transaction` can be broadcast. `signature` is the signature of an Ethereum text or of typed data. `psbt`
+    is the PSBT with its signatures, in Base64. If `next_scheme` is not empty, the vault has more inputs of
+    this PSBT to sign with that scheme: submit the PSBT again.
     """
 
     transaction: bytes = b""
@@ -61,7 +63,7 @@ class Signed:
 
 
 class RequestData:
-    """A request as the site last told it. answer: all of it, as docs/api.md has it."""
+    """A snapshot of a request. `answer` holds the whole response body, as docs/api.md describes it."""
 
     def __init__(self, answer: Answer) -> None:
         self.answer = answer
@@ -92,7 +94,7 @@ class RequestData:
 
     @property
     def url(self) -> str:
-        """The page where people read and approve it."""
+        """Return the URL of the page on which members review and approve the request."""
         return str(self.answer["url"])
 
     @property
@@ -101,51 +103,51 @@ class RequestData:
 
     @property
     def notes(self) -> tuple[str, ...]:
-        """What to know before people decide: how long a chain takes what they sign."""
+        """Return notices for approvers, such as how long a chain accepts the signed transaction."""
         return tuple(map(str, self.answer.get("notes", ())))
 
     @property
     def signatures(self) -> tuple[Signature, ...]:
-        """In the order of what was to be signed; none before it has succeeded."""
+        """Return the raw signatures in the order of the items. Empty until the request has succeeded."""
         return tuple(
             Signature(
-                each["path"],
-                bytes.fromhex(each["public_key"]),
-                bytes.fromhex(each["signature"]),
-                each.get("recovery_id"),
+                entry["path"],
+                bytes.fromhex(entry["public_key"]),
+                bytes.fromhex(entry["signature"]),
+                entry.get("recovery_id"),
             )
-            for each in self.answer.get("signatures", ())
+            for entry in self.answer.get("signatures", ())
         )
 
     @property
     def signed(self) -> tuple[Signed, ...]:
-        """In the same order."""
+        """Return the signed payloads in the order of the request. Empty until the request has succeeded."""
         return tuple(
             Signed(
-                bytes.fromhex(each.get("transaction", "")),
-                bytes.fromhex(each.get("signature", "")),
-                each.get("psbt", ""),
-                each.get("next_scheme", ""),
+                bytes.fromhex(entry.get("transaction", "")),
+                bytes.fromhex(entry.get("signature", "")),
+                entry.get("psbt", ""),
+                entry.get("next_scheme", ""),
             )
-            for each in self.answer.get("signed", ())
+            for entry in self.answer.get("signed", ())
         )
 
     @property
     def transaction(self) -> bytes:
-        """Of a request that signs one thing: the transaction, ready to send."""
+        """Return the transaction, ready to broadcast. The request must have exactly one payload."""
         return self._one.transaction
 
     @property
     def signature(self) -> bytes:
-        """Of a request that signs one thing: the signature of a text or typed data, 65 bytes."""
+        """Return the 65-byte signature of a text or typed data. The request must have exactly one payload."""
         return self._one.signature
 
     @property
     def psbt(self) -> str:
-        """Of a request that signs one thing: the PSBT with its signatures, Base64."""
+        """Return the PSBT with its signatures, in Base64. The request must have exactly one payload."""
         return self._one.psbt
 
     @property
     def _one(self) -> Signed:
-        (one,) = self.signed
-        return one
+        (payload,) = self.signed
+        return payload

@@ -1,4 +1,4 @@
-"""The same client for programs that use `await`: docstrings are those of blocking.py."""
+"""The asyncio client. Its methods are documented on the synchronous classes in `client/blocking.py`."""
 
 import asyncio
 from types import TracebackType
@@ -16,12 +16,14 @@ T = TypeVar("T")
 
 
 class AsyncQuorate:
+    """The asyncio version of `Quorate`."""
+
     def __init__(
         self, url: str, key: str, response_key: str, *, http: httpx2.AsyncClient | None = None
     ) -> None:
         self._site = Site(url, key, response_key)
         self._http = http or httpx2.AsyncClient(**self._site.options())
-        self._requests = Requests(lambda answer: AsyncRequest(self, answer))
+        self._requests = Requests(lambda body: AsyncRequest(self, body))
 
     async def __aenter__(self) -> Self:
         return self
@@ -50,24 +52,26 @@ class AsyncQuorate:
         return await self.run(self._requests.get(id))
 
     async def run(self, wanted: Steps[T]) -> T:
-        answer: httpx2.Response | httpx2.TransportError | None = None
+        response: httpx2.Response | httpx2.TransportError | None = None
         while True:
             try:
-                step = wanted.send(answer)
-            except StopIteration as end:
-                result: T = end.value
+                step = wanted.send(response)
+            except StopIteration as stop:
+                result: T = stop.value
                 return result
-            answer = None
+            response = None
             if isinstance(step, steps.Pause):
                 await asyncio.sleep(step.seconds)
                 continue
             try:
-                answer = await self._http.request(**self._site.arguments(step, self._http.timeout))
+                response = await self._http.request(**self._site.arguments(step, self._http.timeout))
             except httpx2.TransportError as error:
-                answer = error
+                response = error
 
 
 class AsyncVault:
+    """The asyncio version of `Vault`."""
+
     def __init__(self, client: AsyncQuorate, answer: Answer) -> None:
         self._client, self.answer = client, answer
         self.id, self.name = str(answer["vault_id"]), str(answer["name"])
@@ -79,12 +83,12 @@ class AsyncVault:
         return await self._client.run(steps.descriptors(self.id, chain, type))
 
     async def sign(self, **wanted: Unpack[Wanted]) -> "AsyncRequest":
-        body, once = sign_request(wanted), wanted.get("idempotency_key", "")
-        return await self._client.run(self._client._requests.make(self.id, body, once))
+        body, key = sign_request(wanted), wanted.get("idempotency_key", "")
+        return await self._client.run(self._client._requests.make(self.id, body, key))
 
     async def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[Wanted]) -> "AsyncRequest":
-        body, once = sign_request(wanted), wanted.get("idempotency_key", "")
-        return await self._client.run(self._client._requests.make_and_wait(self.id, body, once, timeout))
+        body, key = sign_request(wanted), wanted.get("idempotency_key", "")
+        return await self._client.run(self._client._requests.make_and_wait(self.id, body, key, timeout))
 
     async def erase(
         self, group_id: str, *, description: str = "", idempotency_key: str = ""
@@ -94,6 +98,8 @@ class AsyncVault:
 
 
 class AsyncRequest(RequestData):
+    """The asyncio version of `Request`."""
+
     def __init__(self, client: AsyncQuorate, answer: Answer) -> None:
         super().__init__(answer)
         self._client = client

@@ -1,4 +1,4 @@
-"""The command `quorate-bitcoin`: a vault signs what Bitcoin's programs have built (docs/bitcoin.md)."""
+"""The `quorate-bitcoin` command, which has a vault sign the PSBTs of Bitcoin wallets (docs/bitcoin.md)."""
 
 import argparse
 import json
@@ -20,12 +20,15 @@ Run = Callable[[Signer, argparse.Namespace], None]
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """0, or 1 with what is wrong in a line on stderr, which Bitcoin Core shows its user."""
-    given = [*(sys.argv[1:] if arguments is None else arguments)]
-    if "--stdin" in given:
-        given.remove("--stdin")
-        given += shlex.split(sys.stdin.read())
-    options = _parser().parse_args(given)
+    """Run the command and return its exit status, 0 or 1.
+
+    An error is printed as one line on stderr, which Bitcoin Core shows to its user.
+    """
+    argv = [*(sys.argv[1:] if arguments is None else arguments)]
+    if "--stdin" in argv:
+        argv.remove("--stdin")
+        argv += shlex.split(sys.stdin.read())
+    options = _parser().parse_args(argv)
     try:
         signer = Signer(Configuration.read(options.config).open(), options.chain)
         if options.fingerprint not in ("", signer.fingerprint()):
@@ -49,9 +52,9 @@ def _parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
 
     def command(name: str, run: Run, help: str) -> argparse.ArgumentParser:
-        made = commands.add_parser(name, help=help, description=help)
-        made.set_defaults(run=run)
-        return made
+        subparser = commands.add_parser(name, help=help, description=help)
+        subparser.set_defaults(run=run)
+        return subparser
 
     watch = command("descriptors", _descriptors, "print what programs need to watch the vault")
     watch.add_argument("--core", action="store_true", help="as Bitcoin Core's importdescriptors takes them")
@@ -64,51 +67,57 @@ def _parser() -> argparse.ArgumentParser:
     command("enumerate", lambda signer, _: _print(signer.enumerate()), core)
     listed = command("getdescriptors", lambda signer, _: _print(signer.getdescriptors()), core)
     listed.add_argument("--account", choices=["0"])
-    shown = command("displayaddress", lambda signer, given: _print(signer.displayaddress(given.desc)), core)
+    shown = command(
+        "displayaddress", lambda signer, options: _print(signer.displayaddress(options.desc)), core
+    )
     shown.add_argument("--desc", required=True)
-    signed = command("signtx", lambda signer, given: _print(signer.signtx(given.psbt)), core)
+    signed = command("signtx", lambda signer, options: _print(signer.signtx(options.psbt)), core)
     signed.add_argument("psbt")
     return parser
 
 
-def _print(answer: Any) -> None:
-    print(json.dumps(answer))
+def _print(value: Any) -> None:
+    print(json.dumps(value))
 
 
-def _descriptors(signer: Signer, given: argparse.Namespace) -> None:
-    if not given.core:
+def _descriptors(signer: Signer, options: argparse.Namespace) -> None:
+    """Print the vault's output descriptors; with `--core`, as input for `importdescriptors`."""
+    if not options.core:
         for type in TYPES.values():
             print(signer.vault.descriptors(CHAINS[signer.chain], type).both)
         return
-    listed = signer.getdescriptors()
+    by_branch = signer.getdescriptors()
     _print(
         [
-            {"desc": each, "active": True, "internal": name == "internal", "timestamp": "now"}
-            for name, found in listed.items()
-            for each in found
+            {"desc": descriptor, "active": True, "internal": name == "internal", "timestamp": "now"}
+            for name, descriptors in by_branch.items()
+            for descriptor in descriptors
         ]
     )
 
 
-def _sign(signer: Signer, given: argparse.Namespace) -> None:
-    is_piped = str(given.file) == "-"
+def _sign(signer: Signer, options: argparse.Namespace) -> None:
+    """Have the vault sign a PSBT file, then save the signed PSBT and, if it is complete, the transaction."""
+    is_piped = str(options.file) == "-"
 
     def ask(psbt: bytes | str) -> Request:
-        # Who starts it again waits on.
-        once = sha256(repr((psbt, given.note)).encode()).hexdigest()
-        request = signer.vault.sign(psbt=psbt, note=given.note, idempotency_key="" if given.again else once)
+        # The key depends only on the input, so running the command again waits for the same request.
+        key = sha256(repr((psbt, options.note)).encode()).hexdigest()
+        request = signer.vault.sign(
+            psbt=psbt, note=options.note, idempotency_key="" if options.again else key
+        )
         print(f"Waits for approval: {request.url}", file=sys.stderr)
-        return request.wait(given.timeout)
+        return request.wait(options.timeout)
 
-    signed = whole(sys.stdin.buffer.read() if is_piped else given.file.read_bytes(), ask)
+    signed = whole(sys.stdin.buffer.read() if is_piped else options.file.read_bytes(), ask)
     if is_piped:
         print(signed.psbt)
         return
-    file = given.file.with_suffix(".signed.psbt")
+    file = options.file.with_suffix(".signed.psbt")
     file.write_bytes(b64decode(signed.psbt))
     print(f"Signed: {file}")
     if signed.transaction:
-        file = given.file.with_suffix(".txn")
+        file = options.file.with_suffix(".txn")
         file.write_text(signed.transaction.hex())
         print(f"Ready to be sent: {file}")
 

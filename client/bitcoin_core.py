@@ -1,6 +1,7 @@
-"""Bitcoin Core's protocol for external signers: it starts a command and reads a line of JSON.
+"""Bitcoin Core's external signer protocol, in which Core runs a command and reads one line of JSON.
 
-Core holds the wallet's lock until it is answered, so this is for vaults whose rules decide.
+Core holds the wallet's lock until the command responds, so this suits only vaults whose rules approve
+automatically.
 """
 
 import re
@@ -11,7 +12,7 @@ from .answers import Signed
 from .blocking import Request, Vault
 from .errors import ApiError, QuorateError, StillWaiting
 
-# By what Core calls its chains.
+# Bitcoin Core's chain names, mapped to the API's chain names.
 CHAINS = {
     "main": "btc",
     "test": "btc-test",
@@ -19,35 +20,43 @@ CHAINS = {
     "signet": "btc-test",
     "regtest": "btc-regtest",
 }
-# A vault's kinds of addresses, by how their descriptors begin.
+# The vault's address types, by the prefix of their descriptors.
 TYPES = {"wpkh(": "p2wpkh", "tr(": "p2tr", "sh(wpkh(": "p2sh-p2wpkh", "pkh(": "p2pkh"}
-# Of one address: [fingerprint/84/0/0/0/7]key, or [fingerprint/84/0/0]xpub/0/7.
+# The descriptor of a single address is [fingerprint/84/0/0/0/7]key or [fingerprint/84/0/0]xpub/0/7.
 _ONE = re.compile(r"([a-z(]+)\[([0-9a-f]{8})((?:/\d+)*)\]\w+((?:/\d+)*)\)+(?:#\w+)?")
 _PATIENCE_S = 30.0
 
 
 @dataclass(frozen=True)
 class Signer:
-    """Its calls are named as in Core, and raise QuorateError. chain: one of CHAINS."""
+    """A vault as an external signer for Bitcoin Core. `chain` is a key of `CHAINS`.
+
+    The methods are named after Core's signer commands and raise `QuorateError`.
+    """
 
     vault: Vault
     chain: str = "main"
 
     def fingerprint(self) -> str:
-        """Of the vault's root key."""
+        """Return the BIP 32 fingerprint of the vault's root key."""
         return self.vault.descriptors().both.partition("[")[2][:8]
 
     def enumerate(self) -> list[dict[str, str]]:
+        """Return the list of signing devices, which contains only this vault."""
         return [{"fingerprint": self.fingerprint(), "model": f"quorate {self.vault.name}"}]
 
     def getdescriptors(self) -> dict[str, list[str]]:
-        found = [self.vault.descriptors(CHAINS[self.chain], type) for type in TYPES.values()]
-        return {"receive": [each.receiving for each in found], "internal": [each.change for each in found]}
+        """Return the receiving and change descriptors of all address types."""
+        by_type = [self.vault.descriptors(CHAINS[self.chain], type) for type in TYPES.values()]
+        return {
+            "receive": [descriptors.receiving for descriptors in by_type],
+            "internal": [descriptors.change for descriptors in by_type],
+        }
 
     def displayaddress(self, descriptor: str) -> dict[str, str]:
-        """What the site says is there, for Core to compare with its own."""
-        found = _ONE.fullmatch(descriptor)
-        start, fingerprint, *path = found.groups() if found else ("", "", "")
+        """Return the coordinator's address for `descriptor`, which Core compares with its own."""
+        matched = _ONE.fullmatch(descriptor)
+        start, fingerprint, *path = matched.groups() if matched else ("", "", "")
         if start in TYPES and fingerprint == self.fingerprint():
             number = int("".join(path).rpartition("/")[2])
             address = self.vault.address(CHAINS[self.chain], number, type=TYPES[start])
@@ -56,12 +65,18 @@ class Signer:
         raise QuorateError("This is none of the addresses at which the vault is paid.")
 
     def signtx(self, psbt: str) -> dict[str, str]:
-        signed = whole(psbt, lambda each: _decided(self.vault.sign(psbt=each, note="From Bitcoin Core")))
+        """Have the vault sign `psbt` and return the signed PSBT."""
+        signed = whole(
+            psbt, lambda unsigned: _decided(self.vault.sign(psbt=unsigned, note="From Bitcoin Core"))
+        )
         return {"psbt": signed.psbt}
 
 
 def whole(psbt: bytes | str, sign: Callable[[bytes | str], Request]) -> Signed:
-    """With all signatures of the vault, each kind of which takes a request. sign: waits for one."""
+    """Collect all of the vault's signatures for a PSBT, with one request for each signature scheme.
+
+    `sign` submits a PSBT and returns the request once it has succeeded.
+    """
     while True:
         (signed,) = sign(psbt).signed
         if not signed.next_scheme:
@@ -70,15 +85,18 @@ def whole(psbt: bytes | str, sign: Callable[[bytes | str], Request]) -> Signed:
 
 
 def _decided(request: Request) -> Request:
-    """Once it is signed. What nobody waits for any more is called off: signed later, it would be paid beside
-    what Core's user sent in its place."""
+    """Wait briefly for the signature and return the request. Cancel the request if the wait times out.
+
+    A request that stayed open could be signed later, and would then be paid in addition to whatever Core's
+    user sent instead.
+    """
     try:
         return request.wait(_PATIENCE_S)
     except StillWaiting:
         try:
             request.cancel()
         except ApiError:
-            return request.wait()  # the nodes sign it just now
+            return request.wait()  # too late to cancel: the nodes are signing it
         raise QuorateError(
             "People have to approve this payment, for which Bitcoin Core cannot wait: it is called off.",
             "Pay by a PSBT file, or let a rule decide.",

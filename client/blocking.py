@@ -1,4 +1,4 @@
-"""The client for programs that wait for an answer."""
+"""The synchronous API client, with its `Quorate`, `Vault` and `Request` classes."""
 
 import time
 from types import TracebackType
@@ -20,16 +20,17 @@ T = TypeVar("T")
 
 
 class Quorate:
-    """A site's API, with one of its keys. AsyncQuorate has the same calls, to be awaited.
+    """A client for a coordinator's API that authenticates with one API key.
 
-    url: of the site; key: the API key's secret, hex; response_key: what the site signs answers with, hex;
-    http: a client of your own, with your proxy or certificates.
+    `url` is the coordinator's URL and `key` is the API key's secret, in hex. `response_key` is the public key
+    with which the coordinator signs its responses, in hex. Pass your own `http` client to use a proxy or
+    custom certificates. `AsyncQuorate` has the same methods for asyncio.
     """
 
     def __init__(self, url: str, key: str, response_key: str, *, http: httpx2.Client | None = None) -> None:
         self._site = Site(url, key, response_key)
         self._http = http or httpx2.Client(**self._site.options())
-        self._requests = Requests(lambda answer: Request(self, answer))
+        self._requests = Requests(lambda body: Request(self, body))
 
     def __enter__(self) -> Self:
         return self
@@ -43,67 +44,85 @@ class Quorate:
         self._http.close()
 
     def get(self, path: str, **query: Any) -> Any:
-        """Any call of docs/api.md: path after /v2. A list in the query lets through what fits either."""
+        """Send a GET request to any endpoint of docs/api.md and return the JSON body.
+
+        `path` is the part after /v2. A list as a `query` value matches any of its elements.
+        """
         return self.run(steps.ask("GET", path, query=query))
 
     def post(self, path: str, body: Any = None, *, idempotency_key: str = "", wait_s: int = 0) -> Any:
-        """wait_s: how long the site may wait for the end of a request that the call makes."""
+        """Send a POST request and return the JSON body.
+
+        If the endpoint creates a signing or other vault request, the coordinator may wait up to `wait_s`
+        seconds for it to finish before responding.
+        """
         return self.run(steps.ask("POST", path, body=body, once=idempotency_key, wait_s=wait_s))
 
     def put(self, path: str, body: Any) -> Any:
+        """Send a PUT request and return the JSON body."""
         return self.run(steps.ask("PUT", path, body=body))
 
     def vault(self, name: str) -> "Vault":
-        """By its name or id."""
+        """Look up a vault by its name or id."""
         return Vault(self, self.run(steps.vault(name)))
 
     def request(self, id: str) -> "Request":
-        """As it is now."""
+        """Fetch the current state of the request with this id."""
         return self.run(self._requests.get(id))
 
     def run(self, wanted: Steps[T]) -> T:
-        """For what is built on this client."""
-        answer: httpx2.Response | httpx2.TransportError | None = None
+        """Run the generator `wanted` (see `client/steps.py`) and return its result.
+
+        This method sends the generator's HTTP requests and sleeps for its pauses. It is public for code that
+        builds on this client.
+        """
+        response: httpx2.Response | httpx2.TransportError | None = None
         while True:
             try:
-                step = wanted.send(answer)
-            except StopIteration as end:
-                result: T = end.value
+                step = wanted.send(response)
+            except StopIteration as stop:
+                result: T = stop.value
                 return result
-            answer = None
+            response = None
             if isinstance(step, steps.Pause):
                 time.sleep(step.seconds)
                 continue
             try:
-                answer = self._http.request(**self._site.arguments(step, self._http.timeout))
+                response = self._http.request(**self._site.arguments(step, self._http.timeout))
             except httpx2.TransportError as error:
-                answer = error
+                response = error
 
 
 class Vault:
-    """answer: as the API has it."""
+    """A vault, which has addresses and signs payloads. `answer` holds the API's response body for it."""
 
     def __init__(self, client: Quorate, answer: Answer) -> None:
         self._client, self.answer = client, answer
         self.id, self.name = str(answer["vault_id"]), str(answer["name"])
 
     def address(self, chain: str, index: int = 0, *, type: str = "") -> Address:
-        """Compare it with what a node prints before you fund it (docs/api.md)."""
+        """Return the vault's address number `index` on `chain`.
+
+        Compare it with the address that a signer node prints before you fund it (docs/api.md).
+        """
         return self._client.run(steps.address(self.id, chain, index, type))
 
     def descriptors(self, chain: str = "btc", type: str = "p2wpkh") -> Descriptors:
-        """For a program of Bitcoin that is to watch the vault."""
+        """Return the output descriptors with which a Bitcoin wallet can watch the vault."""
         return self._client.run(steps.descriptors(self.id, chain, type))
 
     def sign(self, **wanted: Unpack[Wanted]) -> "Request":
-        """Ask for signatures, which the request has once `wait()` returns."""
-        body, once = sign_request(wanted), wanted.get("idempotency_key", "")
-        return self._client.run(self._client._requests.make(self.id, body, once))
+        """Create a Sign request and return it without waiting. `wait()` on the result gets the signatures."""
+        body, key = sign_request(wanted), wanted.get("idempotency_key", "")
+        return self._client.run(self._client._requests.make(self.id, body, key))
 
     def signed(self, *, timeout: float = HOUR_S, **wanted: Unpack[Wanted]) -> "Request":
-        """`sign(...).wait(timeout)`, in one call to the site where rules approve."""
-        body, once = sign_request(wanted), wanted.get("idempotency_key", "")
-        return self._client.run(self._client._requests.make_and_wait(self.id, body, once, timeout))
+        """Create a Sign request and wait until it has succeeded, like `sign(...).wait(timeout)`.
+
+        This takes a single HTTP request if rules approve automatically.
+        """
+        body, key = sign_request(wanted), wanted.get("idempotency_key", "")
+        return self._client.run(self._client._requests.make_and_wait(self.id, body, key, timeout))
 
     def erase(self, group_id: str, *, description: str = "", idempotency_key: str = "") -> "Request":
         """Request that a group's nodes erase their shares. The Main group approves this on its nodes."""
@@ -111,39 +130,48 @@ class Vault:
         return self._client.run(self._client._requests.make(self.id, body, idempotency_key))
 
     def eth_account(self, index: int = 0, *, timeout: float = HOUR_S) -> "VaultAccount":
-        """An account of eth-account, for web3.py. timeout: how long each signature is waited for."""
+        """Return an eth-account account for web3.py that waits up to `timeout` seconds for each signature."""
         from .ethereum_account import VaultAccount
 
         return VaultAccount(self, self.address("eth", index), timeout)
 
     def solana_signer(self, index: int = 0, *, timeout: float = HOUR_S) -> "SolanaSigner":
-        """What signs transactions of solders."""
+        """Return a signer for solders transactions that waits up to `timeout` seconds for each signature."""
         from .solana_signer import SolanaSigner
 
         return SolanaSigner(self, self.address("sol", index), timeout)
 
 
 class Request(RequestData):
-    """What was asked for, as it was when the site last told it."""
+    """A snapshot of a request, with methods to wait for it, cancel it, retry it or replace it."""
 
     def __init__(self, client: Quorate, answer: Answer) -> None:
         super().__init__(answer)
         self._client = client
 
     def wait(self, timeout: float = HOUR_S) -> "Request":
-        """This request, once it has succeeded. Raises StillWaiting, Rejected, Expired, Failed, ..."""
+        """Wait until the request has succeeded and return its new snapshot.
+
+        Raises `StillWaiting` after `timeout` seconds, or a subclass of `Ended` such as `Rejected`, `Expired`
+        or `Failed`.
+        """
         return self._client.run(self._client._requests.wait(self.id, timeout))
 
     def explain(self) -> Explanation:
+        """Return why the request is in its current state and what to do next."""
         return self._client.run(steps.explain(self.id))
 
     def cancel(self) -> "Request":
         return self._client.run(self._client._requests.act(self.id, "cancel"))
 
     def retry(self) -> "Request":
-        """After Failed."""
+        """Run a failed request again."""
         return self._client.run(self._client._requests.act(self.id, "retry"))
 
     def replace(self, *, call_off: bool = False, rise: int | None = None) -> "Request":
-        """For a payment that is stuck: another with higher fees, by `rise` %, or one that pays nothing."""
+        """Create a replacement for a stuck payment.
+
+        The replacement raises the fees by `rise` percent. With `call_off`, it pays nothing and so cancels the
+        payment.
+        """
         return self._client.run(self._client._requests.replace(self.id, call_off, rise, self.external_id))

@@ -1,4 +1,4 @@
-"""The file that tells commands which vault they are for, and how they reach it."""
+"""The client's configuration file (client.toml), which names the coordinator, the API key and the vault."""
 
 import os
 import stat
@@ -15,7 +15,10 @@ USUAL = Path("~/.config/quorate/client.toml")
 
 @dataclass(frozen=True)
 class Configuration:
-    """url, key, response_key: as Quorate has them; vault: its name or id."""
+    """The contents of client.toml.
+
+    `url`, `key` and `response_key` are the arguments of `Quorate`. `vault` is the vault's name or id.
+    """
 
     url: str
     key: str
@@ -24,24 +27,24 @@ class Configuration:
 
     @classmethod
     def read(cls, path: Path) -> Self:
-        """Raises QuorateError."""
+        """Load the file at `path`. Raises `QuorateError` if it is invalid or accessible to other users."""
         names = tuple(cls.__annotations__)
-        told = f'It has four lines, {", ".join(names)}, each as: url = "https://..."'
+        hint = f'It has four lines, {", ".join(names)}, each as: url = "https://..."'
         try:
             with path.expanduser().open("rb") as file:
                 if os.name == "posix" and stat.S_IMODE(os.fstat(file.fileno()).st_mode) & 0o077:
                     raise QuorateError(f"{path} can be read by others.", f"chmod 600 {path}")
-                found = tomllib.loads(file.read().decode("utf-8-sig"))
+                values = tomllib.loads(file.read().decode("utf-8-sig"))
         except OSError as error:
-            raise QuorateError(f"{path}: {error.strerror}.", told) from None
+            raise QuorateError(f"{path}: {error.strerror}.", hint) from None
         except ValueError as error:
-            raise QuorateError(f"{path}: {error}.", told) from None
-        if found.keys() != set(names) or not all(isinstance(each, str) for each in found.values()):
-            raise QuorateError(f"{path} has other lines than it should.", told)
-        return cls(**found)
+            raise QuorateError(f"{path}: {error}.", hint) from None
+        if values.keys() != set(names) or not all(isinstance(value, str) for value in values.values()):
+            raise QuorateError(f"{path} has other lines than it should.", hint)
+        return cls(**values)
 
     def open(self) -> Vault:
-        """Raises QuorateError."""
+        """Connect to the coordinator and return the configured vault. Raises `QuorateError`."""
         try:
             quorate = Quorate(self.url, self.key, self.response_key)
         except ValueError:

@@ -1,11 +1,11 @@
-"""What can go wrong, each with what to do next."""
+"""The client's exceptions. Each one carries a hint about what to do next."""
 
 from typing import Any
 
 from .answers import Explanation
 
 _SAFE = "Asking again is safe: it is the same request."
-# By the API's error codes (docs/api.md).
+# Hints for the API's error codes (docs/api.md).
 _NEXT = {
     2022: "Something on the way to the site takes headers out.",
     2023: "Compare the secret with the key that the site shows, and this machine's clock with the time.",
@@ -18,7 +18,7 @@ _NEXT = {
 
 
 class QuorateError(Exception):
-    """next: what to do about it, "" where nobody here can tell."""
+    """The base class of the client's exceptions. `next` says what to do, or is empty if that is unknown."""
 
     def __init__(self, message: str, next: str = "") -> None:
         super().__init__(f"{message} {next}".strip())
@@ -26,20 +26,21 @@ class QuorateError(Exception):
 
 
 class Unreachable(QuorateError):
-    """The site gave no answer, though it was asked several times."""
+    """The coordinator did not respond, even after several retries."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(f"The site cannot be reached: {reason}.", _SAFE)
 
 
 class NotVerified(QuorateError):
-    """What came back was not what the site or the vault has signed: do not act on it."""
+    """A response or a signature failed verification. Do not act on it."""
 
 
 class ApiError(QuorateError):
-    """The site refused the call, and changed nothing.
+    """The coordinator rejected the HTTP request and changed nothing.
 
-    status: of HTTP; code, field, error_id: as docs/api.md has them; body: the whole answer.
+    `status` is the HTTP status code and `body` is the whole response body. docs/api.md describes `code`,
+    `field` and `error_id`.
     """
 
     def __init__(self, status: int, body: dict[str, Any]) -> None:
@@ -47,16 +48,16 @@ class ApiError(QuorateError):
         self.code = int(body.get("error_code", 0))
         self.field = str(body.get("field", ""))
         self.error_id = str(body.get("error_id", ""))
-        known = _NEXT.get(self.code, "")
+        hint = _NEXT.get(self.code, "")
         if self.code == 2000:
-            known = f"{_SAFE} The site's log says more about {self.error_id}."
-        super().__init__(f"{status} {self.code}: {body.get('error_message')}.", known)
+            hint = f"{_SAFE} The site's log says more about {self.error_id}."
+        super().__init__(f"{status} {self.code}: {body.get('error_message')}.", hint)
 
 
 class StillWaiting(QuorateError):
-    """The time to wait is over, the request goes on: `request.wait()` waits again.
+    """The wait timed out while the request is still in progress. `request.wait()` waits again.
 
-    request: a Request, or an AsyncRequest.
+    `request` is a `Request` or an `AsyncRequest`.
     """
 
     def __init__(self, request: Any, told: Explanation) -> None:
@@ -66,7 +67,7 @@ class StillWaiting(QuorateError):
 
 
 class Ended(QuorateError):
-    """The request ended without what was asked for. request: as of StillWaiting."""
+    """The request ended without success. `request` is a `Request` or an `AsyncRequest`."""
 
     def __init__(self, request: Any, told: Explanation) -> None:
         self.request = request
@@ -74,30 +75,31 @@ class Ended(QuorateError):
 
 
 class Rejected(Ended):
-    """Holders said no."""
+    """Holders rejected the request."""
 
 
 class Expired(Ended):
-    """Nobody decided in time."""
+    """The request was not approved in time."""
 
 
 class Cancelled(Ended):
-    """Somebody called it off."""
+    """The request was cancelled."""
 
 
 class Unsatisfiable(Ended):
-    """It could not be approved or carried out any more."""
+    """The request could no longer be approved or carried out."""
 
 
 class Failed(Ended):
-    """The nodes could not carry it out. retryable: whether `request.retry()` can."""
+    """The signer nodes could not carry out the request. `retryable` says whether a retry can help."""
 
     @property
     def retryable(self) -> bool:
         return bool(self.request.answer["retryable"])
 
 
-# By the request's state; in the others it goes on, or succeeded.
+# The exception for each unsuccessful final state. In any other state, a request is in progress or has
+# succeeded.
 ENDS: dict[str, type[Ended]] = {
     each.__name__: each for each in (Rejected, Expired, Cancelled, Unsatisfiable, Failed)
 }

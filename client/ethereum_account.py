@@ -1,6 +1,6 @@
-"""A vault's address as an account of eth-account, which web3.py and programs built on it take.
+"""An eth-account adapter that lets web3.py, and programs built on it, sign with a vault's address.
 
-web3.py signs with subclasses of LocalAccount only, so this is one that has no private key.
+web3.py signs only with subclasses of `LocalAccount`, so the adapter is such a subclass without a private key.
 """
 
 from collections.abc import Mapping
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from .blocking import Vault
 
 _PERSONAL = b"E"
-# EIP-712: what a domain may have, in this order.
+# The fields that an EIP-712 domain may have, in their required order.
 _DOMAIN = {
     "name": "string",
     "version": "string",
@@ -31,8 +31,11 @@ _DOMAIN = {
 }
 
 
-class VaultAccount(LocalAccount):  # type: ignore[misc] # without types where it is not installed
-    """Each signature is asked for and waited for; raises what `Request.wait` does."""
+class VaultAccount(LocalAccount):  # type: ignore[misc]  # untyped if eth-account is not installed
+    """An Ethereum account that requests each signature from a vault and waits for it.
+
+    The signing methods raise the same exceptions as `Request.wait`.
+    """
 
     def __init__(self, vault: "Vault", address: Address, timeout: float) -> None:
         self._vault, self._path, self._timeout = vault, address.path, timeout
@@ -43,13 +46,13 @@ class VaultAccount(LocalAccount):  # type: ignore[misc] # without types where it
         raise QuorateError("Nobody has this account's private key.", "Its holders sign together.")
 
     def sign_transaction(self, transaction_dict: Mapping[str, Any], blobs: Any = None) -> SignedTransaction:
-        """Checked to be the transaction that was asked for, under this address."""
+        """Have the vault sign a transaction, and verify that this address signed exactly that transaction."""
         if blobs is not None:
             raise QuorateError(
                 "Transactions with blobs are made elsewhere.", "Give `sign` the unsigned bytes."
             )
-        made = self._vault.signed(evm=transaction_dict, path=self._path, timeout=self._timeout)
-        (signature,) = made.signatures
+        request = self._vault.signed(evm=transaction_dict, path=self._path, timeout=self._timeout)
+        (signature,) = request.signatures
         r, s = _numbers(signature.signature)
         v = v_of(transaction_dict, signature.recovery_id or 0)
         raw = signed(transaction_dict, v, r, s)
@@ -57,7 +60,7 @@ class VaultAccount(LocalAccount):  # type: ignore[misc] # without types where it
         return SignedTransaction(HexBytes(raw), HexBytes(keccak(raw)), r, s, v)
 
     def sign_message(self, signable_message: SignableMessage) -> SignedMessage:
-        """What `encode_defunct` makes."""
+        """Have the vault sign an EIP-191 personal message, as created by `encode_defunct`."""
         if signable_message.version != _PERSONAL:
             raise QuorateError("Holders cannot read this message.", "Typed data goes to sign_typed_data.")
         return self._signed(signable_message, text=signable_message.body)
@@ -69,17 +72,20 @@ class VaultAccount(LocalAccount):  # type: ignore[misc] # without types where it
         message_data: dict[str, Any] | None = None,
         full_message: dict[str, Any] | None = None,
     ) -> SignedMessage:
+        """Have the vault sign EIP-712 typed data, given in parts or as `full_message`."""
         document = full_message or _document(domain_data or {}, message_types or {}, message_data or {})
         return self._signed(encode_typed_data(full_message=document), typed=_plain(document))
 
-    def _signed(self, message: SignableMessage, **wanted: Any) -> SignedMessage:
-        signature = self._vault.signed(path=self._path, timeout=self._timeout, **wanted).signature
+    def _signed(self, message: SignableMessage, **params: Any) -> SignedMessage:
+        """Have the vault sign the payload in `params`, and verify the signature against `message`."""
+        signature = self._vault.signed(path=self._path, timeout=self._timeout, **params).signature
         self._check(Account.recover_message(message, signature=signature))
         r, s = _numbers(signature)
         digest = keccak(b"\x19" + message.version + message.header + message.body)
         return SignedMessage(HexBytes(digest), r, s, signature[64], HexBytes(signature))
 
     def _check(self, signer: str) -> None:
+        """Raise `NotVerified` unless the recovered `signer` is this account's address."""
         if signer != self._address:
             raise NotVerified(
                 f"What came back is signed by {signer}, or is not what was asked for.",
@@ -93,17 +99,17 @@ class VaultAccount(LocalAccount):  # type: ignore[misc] # without types where it
 
 
 def _numbers(signature: bytes) -> tuple[int, int]:
-    """r and s."""
+    """Return r and s of an ECDSA signature."""
     return int.from_bytes(signature[:32]), int.from_bytes(signature[32:64])
 
 
 def _document(domain: dict[str, Any], types: dict[str, Any], message: dict[str, Any]) -> dict[str, Any]:
-    """In one piece, as wallets take it."""
+    """Combine the domain, the types and the message into one EIP-712 document, as wallets accept it."""
     used = {field["type"].partition("[")[0] for fields in types.values() for field in fields}
     (primary,) = [name for name in types if name not in used] or [next(iter(types))]
-    own = [{"name": name, "type": type} for name, type in _DOMAIN.items() if name in domain]
+    domain_fields = [{"name": name, "type": type} for name, type in _DOMAIN.items() if name in domain]
     return {
-        "types": {"EIP712Domain": own, **types},
+        "types": {"EIP712Domain": domain_fields, **types},
         "primaryType": primary,
         "domain": domain,
         "message": message,
@@ -111,9 +117,9 @@ def _document(domain: dict[str, Any], types: dict[str, Any], message: dict[str, 
 
 
 def _plain(value: Any) -> Any:
-    """Bytes as hex, for JSON."""
+    """Return a copy of `value` in which all bytes are hex strings, so that it can be serialized as JSON."""
     if isinstance(value, Mapping):
-        return {name: _plain(each) for name, each in value.items()}
+        return {name: _plain(element) for name, element in value.items()}
     if isinstance(value, list | tuple):
-        return [_plain(each) for each in value]
+        return [_plain(element) for element in value]
     return f"0x{value.hex()}" if isinstance(value, bytes) else value

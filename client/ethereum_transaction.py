@@ -1,4 +1,4 @@
-"""Transactions of Ethereum and chains like it, written as they are signed and sent (RLP)."""
+"""RLP serialization of unsigned and signed transactions for EVM chains."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -6,7 +6,7 @@ from typing import Any
 Rlp = bytes | Sequence["Rlp"]
 
 _FEES = ("maxPriorityFeePerGas", "maxFeePerGas")
-# Type: its fields in order; what signs follows them.
+# The fields of each transaction type, in order. The signature follows them.
 _FIELDS = {
     0: ("nonce", "gasPrice", "gas", "to", "value", "data"),
     1: ("chainId", "nonce", "gasPrice", "gas", "to", "value", "data", "accessList"),
@@ -17,48 +17,51 @@ _MAY_LACK: Mapping[str, Any] = {"to": "", "value": 0, "data": "", "accessList": 
 
 
 def unsigned(transaction: Mapping[str, Any]) -> bytes:
-    """transaction: as web3.py and eth-account have it, numbers also as hex.
+    """Serialize a transaction into the bytes that are hashed and signed.
 
-    Raises TypeError naming a field that is missing or unknown.
+    `transaction` is a dict as web3.py and eth-account use it; numbers may also be hex strings. Raises
+    `TypeError` that names a missing or unknown field.
     """
     type, fields = _read(transaction)
-    # EIP-155: the chain stands where the signature will be.
+    # EIP-155 puts the chain id in the place of the signature.
     return _encoded(type, [*fields, _number(transaction["chainId"]), b"", b""] if type == 0 else fields)
 
 
 def signed(transaction: Mapping[str, Any], v: int, r: int, s: int) -> bytes:
-    """Ready to send."""
+    """Serialize a transaction with its signature, ready to broadcast."""
     type, fields = _read(transaction)
     return _encoded(type, [*fields, _number(v), _number(r), _number(s)])
 
 
 def v_of(transaction: Mapping[str, Any], recovery_id: int) -> int:
-    """What stands before r and s: EIP-155 in the oldest type."""
+    """Return the signature's v: the recovery id, or the EIP-155 value for a legacy transaction."""
     type, _ = _read(transaction)
     return recovery_id + (0 if type else 35 + 2 * _integer(transaction["chainId"]))
 
 
 def _read(transaction: Mapping[str, Any]) -> tuple[int, list[Rlp]]:
-    given = {name: value for name, value in transaction.items() if name not in ("from", "type", "input")}
+    """Return the transaction's type and its fields as RLP values, in order. Raises `TypeError`."""
+    values = {name: value for name, value in transaction.items() if name not in ("from", "type", "input")}
     if "input" in transaction:
-        given.setdefault("data", transaction["input"])
-    type = _integer(transaction["type"]) if "type" in transaction else _type(given)
+        values.setdefault("data", transaction["input"])
+    type = _integer(transaction["type"]) if "type" in transaction else _type(values)
     if type not in _FIELDS:
         raise TypeError(f"transactions of type {type} are made elsewhere: give the unsigned bytes")
     names = _FIELDS[type]
-    if unknown := set(given) - {*names, "chainId"}:
+    if unknown := set(values) - {*names, "chainId"}:
         raise TypeError(f"a transaction of type {type} has no {', '.join(sorted(unknown))}")
-    if missing := [name for name in (*names, "chainId") if name not in given and name not in _MAY_LACK]:
+    if missing := [name for name in (*names, "chainId") if name not in values and name not in _MAY_LACK]:
         raise TypeError(f"the transaction lacks {', '.join(missing)}")
-    return type, [_FORMS.get(name, _number)(given.get(name, _MAY_LACK.get(name))) for name in names]
+    return type, [_FORMS.get(name, _number)(values.get(name, _MAY_LACK.get(name))) for name in names]
 
 
-def _type(given: Mapping[str, Any]) -> int:
-    if "authorizationList" in given:
+def _type(values: Mapping[str, Any]) -> int:
+    """Infer the transaction type from the fields that are present."""
+    if "authorizationList" in values:
         return 4
-    if "gasPrice" not in given:
+    if "gasPrice" not in values:
         return 2
-    return 1 if "accessList" in given else 0
+    return 1 if "accessList" in values else 0
 
 
 def _integer(value: Any) -> int:
@@ -66,6 +69,7 @@ def _integer(value: Any) -> int:
 
 
 def _number(value: Any) -> bytes:
+    """Return an integer as big-endian bytes without leading zeros, as RLP requires."""
     number = _integer(value)
     return number.to_bytes((number.bit_length() + 7) // 8)
 
@@ -75,12 +79,12 @@ def _bytes(value: Any) -> bytes:
 
 
 def _access(value: Any) -> Rlp:
-    return [[_bytes(each["address"]), [_bytes(key) for key in each["storageKeys"]]] for each in value]
+    return [[_bytes(entry["address"]), [_bytes(key) for key in entry["storageKeys"]]] for entry in value]
 
 
 def _authorizations(value: Any) -> Rlp:
     names = ("chainId", "address", "nonce", "yParity", "r", "s")
-    return [[_FORMS.get(name, _number)(each[name]) for name in names] for each in value]
+    return [[_FORMS.get(name, _number)(entry[name]) for name in names] for entry in value]
 
 
 _FORMS = {
@@ -106,6 +110,7 @@ def _rlp(value: Rlp) -> bytes:
 
 
 def _head(size: int, offset: int) -> bytes:
+    """Return the RLP length prefix. `offset` is 0x80 for a byte string and 0xC0 for a list."""
     if size <= 55:
         return bytes([offset + size])
     length = size.to_bytes((size.bit_length() + 7) // 8)

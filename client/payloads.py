@@ -1,4 +1,4 @@
-"""What a vault is asked to sign, as the API takes it."""
+"""Builders for the JSON bodies of Sign and Erase requests."""
 
 import json
 import re
@@ -8,25 +8,33 @@ from typing import Any, TypedDict
 
 from .ethereum_transaction import unsigned
 
-# The first of each chain: a vault's usual address.
+# The path of each chain's first address, which is the vault's default address.
 _ETHEREUM, _SOLANA = "m/44/60/0/0/0", "m/44/501/0"
 
-# Neither Base64 nor hex.
+# This matches every byte that occurs in neither Base64 nor hex.
 _NO_TEXT = re.compile(rb"[^0-9A-Za-z+/=]")
 
 
 class Wanted(TypedDict, total=False):
-    """One of the first five, or a list of such: what they pay or say is approved together.
+    """The keyword arguments of `Vault.sign` and `Vault.signed`.
 
-    evm: an unsigned transaction of Ethereum and chains like it, in bytes or hex, or its fields as web3.py has
-    them; typed: typed data (EIP-712), as `eth_signTypedData_v4` takes it; text: to be signed as
-    `personal_sign` does; solana: an unsigned transaction's message, bytes or hex; psbt: a payment in
-    bitcoins, as a wallet saved it: bytes, Base64 or hex.
+    Give exactly one of these payload arguments. Its value may be a list, whose entries are approved together.
 
-    path: of the key, where it is not the first address's; scheme: another than the usual one; group: id of
-    the group that shall sign, where several could; note: for those who approve; idempotency_key: the request
-    that it was given with before is the same one. It is also sent as `external_id`, for which nodes with
-    `requesters` in their rules sign only one payment, however much later it is asked for again.
+    * `evm` is an unsigned EVM transaction as bytes, as hex or as a web3.py dict.
+    * `typed` is EIP-712 typed data, as `eth_signTypedData_v4` takes it.
+    * `text` is signed as `personal_sign` does.
+    * `solana` is the message of an unsigned Solana transaction, as bytes or hex.
+    * `psbt` is a Bitcoin payment as a wallet saved it: bytes, Base64 or hex.
+
+    The other arguments are optional.
+
+    * `path` is the key's derivation path. The default is the path of the first address.
+    * `scheme` overrides the payload type's default signature scheme.
+    * `group` is the id of the group that must sign, if several could.
+    * `note` is shown to the approvers.
+    * `idempotency_key` makes a repeated submission return the original request. It is also sent as
+      `external_id`. Nodes with `requesters` in their rules sign only one payment for each `external_id`,
+      however much later it is submitted again.
     """
 
     evm: Any
@@ -42,19 +50,21 @@ class Wanted(TypedDict, total=False):
 
 
 def sign_request(wanted: Wanted) -> dict[str, Any]:
-    """The body that asks for it. Raises TypeError where it is not one thing."""
+    """Return the body of a Sign request. Raises `TypeError` unless exactly one payload argument is given."""
     kinds = [name for name in _KINDS if name in wanted]
     if len(kinds) != 1:
         raise TypeError(f"name one of {', '.join(_KINDS)}")
     (kind,) = kinds
-    shown, scheme, path, data, more = _KINDS[kind]
+    api_name, scheme, path, encode, extra_fields = _KINDS[kind]
     value = wanted[kind]  # type: ignore[literal-required]
-    payloads = [{"as": shown, "data": data(each)} for each in (value if isinstance(value, list) else [value])]
+    payloads = [
+        {"as": api_name, "data": encode(each)} for each in (value if isinstance(value, list) else [value])
+    ]
     if path := wanted.get("path", path):
         payloads = [{**each, "path": path} for each in payloads]
     body = {
         "type": "Sign",
-        "sign": {"scheme": wanted.get("scheme", scheme), "payloads": payloads, **more},
+        "sign": {"scheme": wanted.get("scheme", scheme), "payloads": payloads, **extra_fields},
         "description": wanted.get("note", ""),
     }
     return body | ({"target_group_id": wanted["group"]} if "group" in wanted else {})
@@ -74,15 +84,17 @@ def _typed(value: Any) -> str:
 
 
 def _text(value: Any) -> str:
-    """EIP-191."""
+    """Return a text with the EIP-191 prefix for personal messages, in hex."""
     text = value.encode() if isinstance(value, str) else bytes(value)
     return (b"\x19Ethereum Signed Message:\n%d" % len(text) + text).hex()
 
 
 def _psbt(value: Any) -> str:
+    """Return a PSBT as text: Base64 for a binary PSBT, otherwise the Base64 or hex that was given."""
     if isinstance(value, str) or bytes(value).startswith(b"psbt\xff"):
         return value if isinstance(value, str) else b64encode(value).decode()
-    # A file with its text, in whatever encoding.
+    # These are the bytes of a text file in an unknown encoding, so everything but Base64 characters is
+    # dropped.
     return _NO_TEXT.sub(b"", bytes(value)).decode()
 
 
@@ -90,12 +102,13 @@ def _hex(value: Any) -> str:
     return value if isinstance(value, str) else bytes(value).hex()
 
 
-# Name: the API's name, the usual scheme and path, how it is written, and what stands beside the payloads.
+# For each payload argument, this gives the API's name for it, the default scheme, the default path, the
+# encoder, and extra fields for the `sign` object.
 _KINDS: Mapping[str, Any] = {
     "evm": ("evm", "ecdsa", _ETHEREUM, _evm, {}),
     "typed": ("evm-typed", "ecdsa", _ETHEREUM, _typed, {}),
     "text": ("raw", "ecdsa", _ETHEREUM, _text, {"hash": "keccak256"}),
     "solana": ("solana", "ed25519", _SOLANA, _hex, {}),
-    # The site sees which scheme its coins need.
+    # The coordinator chooses the scheme that the PSBT's inputs need.
     "psbt": ("psbt", None, "", _psbt, {}),
 }

@@ -1,4 +1,4 @@
-"""Signs each call and verifies each answer (docs/api.md)."""
+"""API authentication: signs each HTTP request and verifies the signature of each response (docs/api.md)."""
 
 import time
 from collections.abc import Generator
@@ -14,9 +14,10 @@ _SERVER_ERROR = 500
 
 
 class SignedCalls(httpx2.Auth):
-    """For an httpx2.Client of your own, too.
+    """An httpx2 authentication class for Quorate's API. It also works with your own `httpx2.Client`.
 
-    key: the API key's secret, an Ed25519 seed in hex; response_key: what the site signs answers with, hex.
+    `key` is the API key's secret, an Ed25519 seed in hex. `response_key` is the public key with which the
+    coordinator signs its responses, in hex.
     """
 
     requires_request_body = True
@@ -27,7 +28,10 @@ class SignedCalls(httpx2.Auth):
         self._response_key = VerifyKey(bytes.fromhex(response_key))
 
     def auth_flow(self, request: httpx2.Request) -> Generator[httpx2.Request, httpx2.Response, None]:
-        """Raises NotVerified; an error of what stands before the site goes through as it is."""
+        """Sign the request and verify the response. Raises `NotVerified` if the signature is invalid.
+
+        An unsigned 5xx response passes unverified, because it comes from a proxy in front of the coordinator.
+        """
         path, _, query = request.url.raw_path.partition(b"?")
         nonce = str(time.time_ns() // 1_000_000)
         signed = b"|".join((request.method.encode(), path, nonce.encode(), query, request.content))
@@ -39,8 +43,8 @@ class SignedCalls(httpx2.Auth):
         if not signature and response.status_code >= _SERVER_ERROR:
             return
         try:
-            answered = response.content + b"|" + response.headers.get("BIZ-TIMESTAMP", "").encode()
-            self._response_key.verify(_hash(answered), bytes.fromhex(signature))
+            signed_response = response.content + b"|" + response.headers.get("BIZ-TIMESTAMP", "").encode()
+            self._response_key.verify(_hash(signed_response), bytes.fromhex(signature))
         except (ValueError, BadSignatureError):
             raise NotVerified(
                 f"The answer of {request.url.host} ({response.status_code}) is not signed by the site.",

@@ -1,4 +1,4 @@
-"""Where calls go, and how they are sent."""
+"""The coordinator's API endpoint and its HTTP settings: URL, time-outs, connection limits and proxies."""
 
 from typing import Any
 from urllib.parse import urlsplit
@@ -9,25 +9,31 @@ from .signing import SignedCalls
 from .steps import Call
 
 _TIMEOUT = httpx2.Timeout(30.0, connect=5.0)
-# Each call that waits holds a connection, and must not keep others from theirs.
+# Each long poll holds a connection. There is no upper limit, so that long polls never block other requests.
 _LIMITS = httpx2.Limits(max_connections=None, max_keepalive_connections=20)
 _THIS_MACHINE = ("127.0.0.1", "::1", "localhost")
 
 
 class Site:
-    """url: of the site, with /v2 or without."""
+    """The base URL and authentication of a coordinator's API. `url` may be given with or without /v2."""
 
     def __init__(self, url: str, key: str, response_key: str) -> None:
         self._api = f"{url.rstrip('/').removesuffix('/v2')}/v2"
         self._auth = SignedCalls(key, response_key)
 
     def options(self) -> dict[str, Any]:
-        """Of a new httpx2 client. No proxy knows this machine's own addresses."""
-        elsewhere = urlsplit(self._api).hostname not in _THIS_MACHINE
-        return {"timeout": _TIMEOUT, "limits": _LIMITS, "trust_env": elsewhere}
+        """Return the keyword arguments for a new httpx2 client.
+
+        The environment's proxy settings are ignored for a loopback address, which a proxy cannot reach.
+        """
+        is_remote = urlsplit(self._api).hostname not in _THIS_MACHINE
+        return {"timeout": _TIMEOUT, "limits": _LIMITS, "trust_env": is_remote}
 
     def arguments(self, call: Call, timeout: httpx2.Timeout) -> dict[str, Any]:
-        """Of an httpx2 client's `request`. timeout: that client's."""
+        """Return the keyword arguments with which an httpx2 client's `request` method sends `call`.
+
+        `timeout` is that client's time-out. Its read time-out is extended by the duration of the long poll.
+        """
         read = None if timeout.read is None else timeout.read + call.wait_s
         return {
             "timeout": httpx2.Timeout(

@@ -1,4 +1,4 @@
-"""A vault's address as a signer for Solana: it has the methods of solders' Keypair that sign."""
+"""A Solana signer for a vault's address, with the signing methods of solders' `Keypair`."""
 
 import warnings
 from typing import TYPE_CHECKING
@@ -14,14 +14,15 @@ from .errors import NotVerified, StillWaiting
 if TYPE_CHECKING:
     from .blocking import Vault
 
-# Longer than the holders' rules take to decide.
+# This is longer than the holders' rules take to approve automatically.
 _RULES_S = 5.0
 
 
 class SolanaSigner:
-    """Each signature is asked for and waited for; raises what `Request.wait` does.
+    """A Solana signer that requests each signature from a vault and waits for it.
 
-    Where people have to decide, it warns of a recent blockhash, which lapses meanwhile.
+    The signing methods raise the same exceptions as `Request.wait`. If members have to approve manually, the
+    signer warns that a recent blockhash expires in the meantime.
     """
 
     def __init__(self, vault: "Vault", address: Address, timeout: float) -> None:
@@ -32,15 +33,15 @@ class SolanaSigner:
         return self._key
 
     def sign_message(self, message: bytes) -> Signature:
-        """message: of a transaction, as it is signed."""
-        asked = self._vault.sign(solana=message, path=self._path)
+        """Have the vault sign a serialized transaction message, and verify the signature."""
+        request = self._vault.sign(solana=message, path=self._path)
         try:
-            made = asked.wait(min(self._timeout, _RULES_S))
+            succeeded = request.wait(min(self._timeout, _RULES_S))
         except StillWaiting:
-            for note in asked.notes:
+            for note in request.notes:
                 warnings.warn(note, stacklevel=2)
-            made = asked.wait(self._timeout - _RULES_S)
-        signature = Signature.from_bytes(made.signatures[0].signature)
+            succeeded = request.wait(self._timeout - _RULES_S)
+        signature = Signature.from_bytes(succeeded.signatures[0].signature)
         if not signature.verify(self._key, message):
             raise NotVerified(
                 "What came back is no signature of this vault.",
@@ -49,7 +50,7 @@ class SolanaSigner:
         return signature
 
     def sign_transaction(self, transaction: VersionedTransaction) -> VersionedTransaction:
-        """The same with this signature; those of others stay."""
+        """Return the transaction with the vault's signature added. Other signatures are preserved."""
         message, signatures = transaction.message, transaction.signatures
         signatures[message.account_keys.index(self._key)] = self.sign_message(to_bytes_versioned(message))
         return VersionedTransaction.populate(message, signatures)

@@ -1,4 +1,8 @@
-"""What both clients do, step by step: they differ only in how they send and how they pause."""
+"""The retry, pagination and polling logic that the synchronous and the asyncio client share.
+
+Each operation is a generator without I/O that yields `Call` and `Pause` steps. The two clients differ only in
+how they send HTTP requests and how they sleep.
+"""
 
 import time
 import uuid
@@ -19,16 +23,20 @@ _TRIES = 5
 _FIRST_PAUSE_S = 0.5
 _TOO_MANY, _SERVER_ERROR, _BAD_REQUEST = 429, 500, 400
 _IDEMPOTENCY_MISMATCH = 12009
-# How long the site is asked to hold a call back: less than proxies bear.
+# The longest time for which the coordinator is asked to hold a long poll. It is below the usual proxy
+# time-outs.
 _HELD_S = 20
-# From one look at a request to the next, where the site answers at once.
+# The first and the longest interval between polls, which matter if the coordinator responds immediately.
 _FIRST_LOOK_S, _LAST_LOOK_S = 0.1, 5.0
 _PAGE = 50
 
 
 @dataclass(frozen=True)
 class Call:
-    """To be sent; the answer comes back, or the error that came instead. wait_s: see `ask`."""
+    """A step that sends an HTTP request. The generator receives the response or the transport error.
+
+    `wait_s` is the duration of the long poll (see `ask`).
+    """
 
     method: str
     path: str
@@ -40,6 +48,8 @@ class Call:
 
 @dataclass(frozen=True)
 class Pause:
+    """A step that sleeps."""
+
     seconds: float
 
 
@@ -55,19 +65,19 @@ def ask(
     once: str = "",
     wait_s: int = 0,
 ) -> Steps[Any]:
-    """The answer's JSON.
+    """Send an API request, retry transient failures with backoff, and return the response's JSON body.
 
-    once: an idempotency key, else the call gets one of its own: however often it is sent, it acts once.
-    wait_s: how long the site may wait for the end of the request that the call is about.
-    Raises ApiError, Unreachable, NotVerified.
+    `once` is the idempotency key. Without it a random key is used, so retries never repeat the effect. The
+    coordinator may wait up to `wait_s` seconds for the vault request concerned to finish (long poll). Raises
+    `ApiError`, `Unreachable` or `NotVerified`.
     """
     headers = {} if method == "GET" else {"Idempotency-Key": once or uuid.uuid4().hex}
     call = Call(method, path, query or {}, body, headers)
-    held = replace(call, headers={**headers, "Prefer": f"wait={wait_s}"}, wait_s=wait_s)
+    long_poll = replace(call, headers={**headers, "Prefer": f"wait={wait_s}"}, wait_s=wait_s)
     pause = _FIRST_PAUSE_S
     for tries in range(1, _TRIES + 1):
-        # Once: a proxy may not bear it.
-        response = yield held if wait_s and tries == 1 else call
+        # Only the first try is a long poll, because a proxy that cuts it short may be the cause of a failure.
+        response = yield long_poll if wait_s and tries == 1 else call
         if isinstance(response, httpx2.Response) and not _passing(response):
             break
         if tries < _TRIES:
@@ -77,24 +87,25 @@ def ask(
         raise Unreachable(str(response) or type(response).__name__)
     if "BIZ-RESP-SIGNATURE" not in response.headers:
         raise Unreachable(f"what stands before it answers {response.status_code}")
-    answer = response.json()
+    response_body = response.json()
     if response.status_code >= _BAD_REQUEST:
-        raise ApiError(response.status_code, answer)
-    return answer
+        raise ApiError(response.status_code, response_body)
+    return response_body
 
 
 def _passing(response: httpx2.Response) -> bool:
+    """Return whether the response is a rate limit or a server error, and so is worth a retry."""
     return response.status_code == _TOO_MANY or response.status_code >= _SERVER_ERROR
 
 
 def _asked_pause(response: object) -> float:
-    """What the site asks for, seconds."""
-    wanted = response.headers.get("Retry-After", "") if isinstance(response, httpx2.Response) else ""
-    return float(wanted) if wanted.isdecimal() else 0.0
+    """Return the seconds in the response's Retry-After header, or 0."""
+    retry_after = response.headers.get("Retry-After", "") if isinstance(response, httpx2.Response) else ""
+    return float(retry_after) if retry_after.isdecimal() else 0.0
 
 
 def vault(name: str) -> Steps[Answer]:
-    """By its name or id. Raises QuorateError where none or several have the name."""
+    """Fetch a vault by its name or id. Raises `QuorateError` unless exactly one vault has the name."""
     try:
         id = uuid.UUID(name)
     except ValueError:
@@ -102,46 +113,50 @@ def vault(name: str) -> Steps[Answer]:
     else:
         by_id: Answer = yield from ask("GET", f"/wallets/mpc/vaults/{id}")
         return by_id
-    found: list[Answer] = []
+    matches: list[Answer] = []
     query = {"vault_type": ["Org-Controlled", "User-Controlled"], "limit": _PAGE}
     while True:
         page = yield from ask("GET", "/wallets/mpc/vaults", query=query)
-        found += [each for each in page["data"] if each["name"] == name]
+        matches += [entry for entry in page["data"] if entry["name"] == name]
         if not page["pagination"]["after"]:
             break
         query["after"] = page["pagination"]["after"]
-    if len(found) != 1:
-        raise QuorateError(f"{len(found) or 'No'} vaults are called {name}.", "Give the vault's id.")
-    return found[0]
+    if len(matches) != 1:
+        raise QuorateError(f"{len(matches) or 'No'} vaults are called {name}.", "Give the vault's id.")
+    return matches[0]
 
 
 def address(vault_id: str, chain: str, index: int, type: str) -> Steps[Address]:
+    """Fetch the vault's address number `index` on `chain`."""
     query = {"chain": chain, "from": index, "count": 1} | ({"type": type} if type else {})
-    found = yield from ask("GET", f"/vaults/{vault_id}/addresses", query=query)
-    return Address(**found["addresses"][0])
+    body = yield from ask("GET", f"/vaults/{vault_id}/addresses", query=query)
+    return Address(**body["addresses"][0])
 
 
 def descriptors(vault_id: str, chain: str, type: str) -> Steps[Descriptors]:
+    """Fetch the vault's Bitcoin output descriptors for one address type."""
     query = {"chain": chain, "type": type, "count": 1}
-    found = yield from ask("GET", f"/vaults/{vault_id}/addresses", query=query)
-    return Descriptors(*found["descriptors"])
+    body = yield from ask("GET", f"/vaults/{vault_id}/addresses", query=query)
+    return Descriptors(*body["descriptors"])
 
 
 @dataclass(frozen=True)
 class Requests(Generic[R]):
-    """made: the client's own request, of what the API answered."""
+    """The operations on vault requests. `made` wraps a response body in the client's request class."""
 
     made: Callable[[Answer], R]
 
     def get(self, id: str, wait_s: int = 0) -> Steps[R]:
+        """Fetch a request, waiting up to `wait_s` seconds for it to finish."""
         return self.made((yield from ask("GET", f"/requests/{id}", wait_s=wait_s)))
 
     def make(self, vault_id: str, body: Mapping[str, Any], once: str = "", wait_s: int = 0) -> Steps[R]:
+        """Create a request in a vault. `once` is the idempotency key, which is also sent as `external_id`."""
         path, once = f"/vaults/{vault_id}/requests", once or uuid.uuid4().hex
         # The signature does not cover the header, so nodes see the idempotency key only in the body.
-        named = {"external_id": once, **body}
+        body_with_id = {"external_id": once, **body}
         try:
-            return self.made((yield from ask("POST", path, body=named, once=once, wait_s=wait_s)))
+            return self.made((yield from ask("POST", path, body=body_with_id, once=once, wait_s=wait_s)))
         except ApiError as error:
             if error.code != _IDEMPOTENCY_MISMATCH:
                 raise
@@ -149,49 +164,52 @@ class Requests(Generic[R]):
         return self.made((yield from ask("POST", path, body=body, once=once, wait_s=wait_s)))
 
     def make_and_wait(self, vault_id: str, body: Mapping[str, Any], once: str, timeout: float) -> Steps[R]:
-        """`make` and `wait`: in one call, where no person has to decide."""
-        end = time.monotonic() + timeout
+        """Create a request and wait until it has succeeded, in one round trip if rules approve it."""
+        deadline = time.monotonic() + timeout
         request = yield from self.make(vault_id, body, once, _held(timeout))
         if request.state == "Succeeded":
             return request
-        return (yield from self.wait(request.id, end - time.monotonic()))
+        return (yield from self.wait(request.id, deadline - time.monotonic()))
 
     def act(self, id: str, act: str) -> Steps[R]:
-        """cancel or retry."""
+        """Apply the action `act`, which is "cancel" or "retry", to a request."""
         return self.made((yield from ask("POST", f"/requests/{id}/{act}")))
 
     def replace(self, id: str, call_off: bool, rise: int | None, external_id: str = "") -> Steps[R]:
+        """Create a request that speeds up a stuck payment, or cancels it if `call_off` is set."""
         body = {"call_off": call_off, "rise": rise, "external_id": external_id or None}
         return self.made((yield from ask("POST", f"/requests/{id}/replace", body=body)))
 
     def wait(self, id: str, timeout: float) -> Steps[R]:
-        """The request, once it has succeeded. Raises Ended or StillWaiting.
+        """Poll until the request has succeeded and return it. Raises `Ended` or `StillWaiting`.
 
-        A site that is away for a while is waited for, too.
+        Polling continues while the coordinator is unreachable, until `timeout` has passed.
         """
-        end, pause = time.monotonic() + timeout, _FIRST_LOOK_S
+        deadline, pause = time.monotonic() + timeout, _FIRST_LOOK_S
         while True:
-            asked = time.monotonic()
+            polled_at = time.monotonic()
             try:
-                request = yield from self.get(id, _held(end - asked))
+                request = yield from self.get(id, _held(deadline - polled_at))
             except Unreachable:
-                if time.monotonic() >= end:
+                if time.monotonic() >= deadline:
                     raise
             else:
                 if request.state == "Succeeded":
                     return request
                 if request.state in ENDS:
                     raise ENDS[request.state](request, (yield from explain(id)))
-                if time.monotonic() >= end:
+                if time.monotonic() >= deadline:
                     raise StillWaiting(request, (yield from explain(id)))
-            yield Pause(max(0.0, min(asked + pause, end) - time.monotonic()))
+            yield Pause(max(0.0, min(polled_at + pause, deadline) - time.monotonic()))
             pause = min(pause * 1.5, _LAST_LOOK_S)
 
 
-def _held(left: float) -> int:
-    return int(max(0, min(left, _HELD_S)))
+def _held(remaining_s: float) -> int:
+    """Return the duration of the next long poll when `remaining_s` seconds are left to wait."""
+    return int(max(0, min(remaining_s, _HELD_S)))
 
 
 def explain(id: str) -> Steps[Explanation]:
-    told = yield from ask("GET", f"/requests/{id}/explain")
-    return Explanation(told["summary"], told["next"])
+    """Fetch the explanation of a request's state."""
+    body = yield from ask("GET", f"/requests/{id}/explain")
+    return Explanation(body["summary"], body["next"])
