@@ -1,12 +1,13 @@
-"""What signatures do, in words, read from the bytes that are signed: a part of quorate_verify.py.
+"""The verifier's transaction decoder, which describes what a signature does from the signed bytes alone.
 
-Copy it beside that program. It is written from the specifications that it names, and shares no line with the
-reader of Quorate's own nodes: two that agree are less likely to be wrong. Names and decimals of tokens are in
-no transaction: they come from the vault's policy, and none is guessed. Nothing is left out: what cannot be
-read is called so.
+Copy this file beside quorate_verify.py, which uses it. It is written from the specifications that it cites
+and shares no code with the decoder in Quorate's signer nodes, because two implementations that agree are less
+likely to be wrong. Transactions do not contain token symbols or decimals, so these come from the vault's
+policy and are never guessed. Nothing is omitted: whatever cannot be decoded is reported as unknown.
 
-With `old=True` a function finds the amounts that release 0.2.0 found, mistakes included. Its nodes counted
-a spending tier's approvals by them, so their receipts are checked by them too. They are never shown.
+With `old=True`, a function finds the amounts that release 0.2.0 found, including its mistakes. Nodes of that
+release used those amounts to choose a spending tier, so their receipts are checked against them too. The old
+amounts are never displayed.
 """
 
 from __future__ import annotations
@@ -27,15 +28,16 @@ if TYPE_CHECKING or __package__:
 else:
     import quorate_verify as public
 
-# To whom fees go: the most that may be taken.
+# The recipient of fees. The amount of such a payment is the highest fee that can be charged.
 NETWORK = "the network"
 
 
 class Unclear(Exception):
-    """These bytes are not what their reader reads."""
+    """The bytes are not valid in the format that the decoder expects."""
 
 
 def expect(condition: bool) -> None:
+    """Raise `Unclear` unless `condition` is true."""
     if not condition:
         raise Unclear
 
@@ -45,8 +47,11 @@ def expect(condition: bool) -> None:
 
 @dataclass(frozen=True)
 class Asset:
-    """contract: of a token, "" for the chain's own coin; number: of an item in a collection; unsure: the
-    contract may be a collection, and the amount then the number of an item."""
+    """A native coin, a token, or an item of a collection (NFT).
+
+    `contract` is the token's address, or empty for the chain's native coin. `number` is the id of an item.
+    `unsure` means that the contract may be a collection, in which case the amount is an item id.
+    """
 
     chain: str
     contract: str = ""
@@ -57,15 +62,22 @@ class Asset:
 
 
 class Effect:
-    """One of those below. via: the Safes whose transactions lead to it, the outermost first."""
+    """The base class for one thing that a signature does.
+
+    `via` lists the Safes through whose transactions the effect is reached, outermost first.
+    """
 
     via: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
 class Pay(Effect):
-    """payer: "" for the key that signs, here and below; deadline: by when somebody has to hand it in, in Unix
-    seconds; None for no limit; rent: an upper bound for the deposit in a new token account on Solana."""
+    """A payment.
+
+    An empty `payer` means the signing key, as do an empty `owner` and `caller` in the classes below.
+    `deadline` is the Unix time in seconds by which the signature must be submitted, or None for no limit.
+    `rent` marks the amount as an upper bound for the deposit in a new Solana token account.
+    """
 
     asset: Asset
     amount: int
@@ -78,8 +90,11 @@ class Pay(Effect):
 
 @dataclass(frozen=True)
 class Allow(Effect):
-    """amount: None for all that there is; more: beside what the spender may take already; until: in Unix
-    seconds, None for good; deadline: as of a payment."""
+    """An allowance that lets `spender` take an asset.
+
+    `amount` is None for an unlimited allowance. With `more`, it is added to the existing allowance. `until`
+    is the expiry in Unix seconds, or None for no expiry. `deadline` is as in `Pay`.
+    """
 
     asset: Asset
     amount: int | None
@@ -93,6 +108,8 @@ class Allow(Effect):
 
 @dataclass(frozen=True)
 class Call(Effect):
+    """A contract call whose effect is unknown."""
+
     chain: str
     contract: str
     selector: str
@@ -102,7 +119,7 @@ class Call(Effect):
 
 @dataclass(frozen=True)
 class Owners(Effect):
-    """A change of a Safe's owners. threshold: None if it stays."""
+    """A change of a Safe's owners. `threshold` is None if the threshold does not change."""
 
     chain: str
     safe: str
@@ -114,19 +131,21 @@ class Owners(Effect):
 
 @dataclass(frozen=True)
 class Text(Effect):
+    """A human-readable text that is signed."""
+
     text: str
 
 
 @dataclass(frozen=True)
 class Unknown(Effect):
-    """takeover: it may give a Safe away."""
+    """Something that cannot be decoded. `takeover` means that it may give away control of a Safe."""
 
     why: str
     takeover: bool = False
     via: tuple[str, ...] = ()
 
 
-# Chains by their ids: what people call them, and their coins (github.com/ethereum-lists/chains, MIT).
+# The display name and native coin of EVM chains, by chain id (github.com/ethereum-lists/chains, MIT).
 CHAINS = {
     "chain 1": ("Ethereum", "ETH"),
     "chain 10": ("OP Mainnet", "ETH"),
@@ -140,79 +159,93 @@ CHAINS = {
 
 
 def spoken(chain: str) -> str:
+    """Return the display name of a chain."""
     return CHAINS.get(chain, (chain, ""))[0]
 
 
 @dataclass(frozen=True)
 class Book:
-    """What the vault's policy calls addresses and tokens, by their chains. tokens: symbol and decimals."""
+    """The address book in the vault's policy.
+
+    Both mappings are keyed by (chain, address). `payees` gives a recipient's name, and `tokens` gives a
+    token's symbol and decimals.
+    """
 
     payees: Mapping[tuple[str, str], str]
     tokens: Mapping[tuple[str, str], tuple[str, int]]
 
     @classmethod
     def of(cls, policy: Mapping[str, Any]) -> Book:
+        """Load the address book from a policy."""
         book = policy.get("book", {"payees": [], "tokens": []})
-        payees = {(each["chain"], each["address"]): each["name"] for each in book["payees"]}
+        payees = {(entry["chain"], entry["address"]): entry["name"] for entry in book["payees"]}
         tokens = {
-            (each["chain"], each["contract"]): (each["symbol"], each["decimals"]) for each in book["tokens"]
+            (entry["chain"], entry["contract"]): (entry["symbol"], entry["decimals"])
+            for entry in book["tokens"]
         }
         return cls(payees, tokens)
 
     def named(self, chain: str, address: str, token: str = "") -> str:
-        """In full; with a warning where only its ends are those of a payee. token: what is paid."""
-        for (where, owner), name in self.payees.items():
-            if token and chain == where == "Solana" and address[14:] in token_accounts(owner, token):
+        """Return the full address with its recipient's name, or with a warning if it only resembles a
+        recipient.
+
+        `token` is the contract of the token that is paid, which identifies a recipient's Solana token
+        account.
+        """
+        for (listed_chain, owner), name in self.payees.items():
+            if token and chain == listed_chain == "Solana" and address[14:] in token_accounts(owner, token):
                 return f"{name} ({address})"
         if (chain, address) in self.payees:
             return f"{self.payees[chain, address]} ({address})"
-        for (_, known), name in reversed(list(self.payees.items())):
-            if ends(known) == ends(address):
-                mind = f" (MIND: this only looks like {name}, which is {known})"
-                return address + mind * (known != address)
+        for (_, listed_address), name in reversed(list(self.payees.items())):
+            if ends(listed_address) == ends(address):
+                warning = f" (MIND: this only looks like {name}, which is {listed_address})"
+                return address + warning * (listed_address != address)
         return address
 
     def money(self, asset: Asset) -> tuple[str, int] | None:
-        """Symbol and decimals; None where nobody has named it."""
+        """Return the asset's symbol and decimals, or None if they are unknown."""
         if asset.number is not None:
             return None
         if asset.symbol:
             return asset.symbol, asset.decimals or 0
-        found = self.tokens.get((asset.chain, asset.contract))
-        return found if found and asset.decimals in (None, found[1]) else None
+        token_info = self.tokens.get((asset.chain, asset.contract))
+        return token_info if token_info and asset.decimals in (None, token_info[1]) else None
 
 
 NO_BOOK = Book({}, {})
 
 
 def ends(address: str) -> tuple[str, str]:
-    """What people look at: three characters behind what all addresses have, and the last three."""
+    """Return the characters that users compare: three after the common prefix, and the last three."""
     rest = re.sub("^(0x|bc1.|[a-z]{2,20}1)", "", address).lower()
     return rest[:3], rest[-3:]
 
 
-def approvals_to_pay(policy: Mapping[str, Any], found: Sequence[Reading]) -> int:
-    """How many the policy wants for what these pay together, 0 where it says nothing of that."""
+def approvals_to_pay(policy: Mapping[str, Any], payloads: Sequence[Reading]) -> int:
+    """Return the approvals that the policy's spending tiers require for these payloads together, or 0."""
     book, paid = Book.of(policy), dict[str, Fraction]()
     unknown = False
-    for effect in (effect for each in found for effect in each.effects):
+    for effect in (effect for payload in payloads for effect in payload.effects):
         if isinstance(effect, Text):
             continue
-        money = book.money(effect.asset) if isinstance(effect, (Pay, Allow)) else None
-        if money is None or not isinstance(effect, (Pay, Allow)) or effect.amount is None:
+        token_info = book.money(effect.asset) if isinstance(effect, (Pay, Allow)) else None
+        if token_info is None or not isinstance(effect, (Pay, Allow)) or effect.amount is None:
             unknown = True
             continue
-        paid[money[0]] = paid.get(money[0], Fraction(0)) + Fraction(effect.amount, 10 ** money[1])
+        paid[token_info[0]] = paid.get(token_info[0], Fraction(0)) + Fraction(
+            effect.amount, 10 ** token_info[1]
+        )
     needed = 0
-    for step in policy.get("spending", []):
-        above = {symbol: Fraction(amount) for symbol, amount in step["above"].items()}
+    for tier in policy.get("spending", []):
+        above = {symbol: Fraction(amount) for symbol, amount in tier["above"].items()}
         if unknown or any(amount > above.get(symbol, 0) for symbol, amount in paid.items()):
-            needed = max(needed, step["approvals"])
+            needed = max(needed, tier["approvals"])
     return needed
 
 
 def say(effect: Effect, book: Book = NO_BOOK) -> str:
-    """One sentence. Amounts are exact, and addresses whole."""
+    """Describe an effect in one sentence, with exact amounts and full addresses."""
     phrase, chain, actor = phrase_of(effect, book), "", ""
     if isinstance(effect, (Pay, Allow)):
         chain, actor = effect.asset.chain, effect.payer if isinstance(effect, Pay) else effect.owner
@@ -220,13 +253,16 @@ def say(effect: Effect, book: Book = NO_BOOK) -> str:
         chain, actor = effect.chain, effect.caller if isinstance(effect, Call) else effect.safe
     elif isinstance(effect, Unknown):
         actor = effect.why
-    unnamed = [f"Safe {book.named(chain, each)}" for each in dict.fromkeys(effect.via) if each not in actor]
+    unnamed = [
+        f"Safe {book.named(chain, address)}" for address in dict.fromkeys(effect.via) if address not in actor
+    ]
     if unnamed:
         phrase = f"through {', '.join(unnamed)}, {phrase}"
     return f"{phrase[0].upper()}{phrase[1:]}."
 
 
 def phrase_of(effect: Effect, book: Book) -> str:
+    """Describe an effect as a lower-case phrase, without the Safes that lead to it."""
     if isinstance(effect, Pay):
         chain = effect.asset.chain
         payer = f" from {book.named(chain, effect.payer)}" if effect.payer else ""
@@ -261,15 +297,17 @@ def phrase_of(effect: Effect, book: Book) -> str:
 
 
 def handed_in(deadline: int | None) -> str:
+    """Return the phrase for a submission deadline, or "" if there is none."""
     return "" if deadline is None else f" (if handed in by {moment(1000 * deadline)})"
 
 
 def in_units(asset: Asset, amount: int | None, book: Book) -> str:
-    money = book.money(asset)
-    if money is not None:
+    """Format an `amount` of base units with the asset's symbol and decimals, as far as they are known."""
+    token_info = book.money(asset)
+    if token_info is not None:
         if amount is None or amount == 2**256 - 1:
-            return f"any amount of {money[0]}"
-        return f"{decimal(amount, money[1])} {money[0]}"
+            return f"any amount of {token_info[0]}"
+        return f"{decimal(amount, token_info[1])} {token_info[0]}"
     if not asset.contract:
         return f"{decimal(amount or 0, asset.decimals or 0)} coins"
     if amount is None:
@@ -285,6 +323,7 @@ def in_units(asset: Asset, amount: int | None, book: Book) -> str:
 
 
 def decimal(amount: int, decimals: int) -> str:
+    """Format an `amount` of base units as an exact decimal number with thousands separators."""
     digits = str(amount).rjust(decimals + 1, "0")
     point = len(digits) - decimals
     fraction = digits[point:].rstrip("0")
@@ -295,8 +334,11 @@ def decimal(amount: int, decimals: int) -> str:
 
 
 def unpack(data: bytes) -> list[tuple[bool, bytes]]:
-    """The RLP items that fill `data` (Yellow Paper, appendix B): whether each is a list, and its content.
-    Only the shortest way to write an item counts: with two, one transaction could be shown as another."""
+    """Split `data` into RLP items (Yellow Paper, appendix B), each as (is a list, content).
+
+    Only the shortest encoding of an item is accepted. With two encodings, one transaction could be displayed
+    as another.
+    """
     items, at = [], 0
     while at < len(data):
         first, at = data[at], at + 1
@@ -317,16 +359,18 @@ def unpack(data: bytes) -> list[tuple[bool, bytes]]:
 
 
 class Items:
-    """RLP items, taken one after the other by what they have to be."""
+    """A reader that consumes RLP items in order and checks the type of each."""
 
     def __init__(self, data: bytes) -> None:
         self.rest = unpack(data)
 
     def take(self, is_list: bool = False) -> bytes:
+        """Return the next item's content. The item must be a list if `is_list` is set, else bytes."""
         expect(bool(self.rest) and self.rest[0][0] == is_list)
         return self.rest.pop(0)[1]
 
     def data(self, *sizes: int) -> bytes:
+        """Return the next byte string, whose length must be one of `sizes`."""
         data = self.take()
         expect(len(data) in sizes)
         return data
@@ -337,12 +381,13 @@ class Items:
         return int.from_bytes(digits, "big")
 
     def entries(self) -> list[bytes]:
-        """Of a list of lists."""
+        """Return the contents of the inner lists in the next item, which must be a list of lists."""
         entries = unpack(self.take(is_list=True))
         expect(all(is_list for is_list, _ in entries))
         return [content for _, content in entries]
 
     def hashes(self) -> list[bytes]:
+        """Return the next item, which must be a list of 32-byte strings."""
         inner = Items(self.take(is_list=True))
         return [inner.data(32) for _ in range(len(inner.rest))]
 
@@ -351,20 +396,23 @@ class Items:
 
 
 def ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
-    """Before they are signed: legacy ones, also by EIP-155, and EIP-2930, 1559, 4844 and 7702 (types 1 to 4).
-    The fee comes last."""
+    """Yield the effects of an unsigned EVM transaction, with the fee last.
+
+    This decodes legacy transactions with or without EIP-155, and types 1 to 4 (EIP-2930, 1559, 4844 and
+    7702).
+    """
     kind = message[0] if message[:1] in (b"\1", b"\2", b"\3", b"\4") else 0
-    whole = Items(message[1:] if kind else message)
-    fields = Items(whole.take(is_list=True))
-    whole.end()
+    outer = Items(message[1:] if kind else message)
+    fields = Items(outer.take(is_list=True))
+    outer.end()
     chain_id = fields.number() if kind else None
     fields.number()  # nonce
     if kind >= 2:
-        fields.number()  # of the price, what the block's maker gets
+        fields.number()  # the priority fee, which is included in the price
     price, gas = fields.number(), fields.number()
     to, value, data = fields.data(0, 20), fields.number(), fields.take()
     blobs, blob_price = [], 0
-    handed = []
+    delegates = []
     if kind:
         for entry in fields.entries():
             account = Items(entry)
@@ -377,7 +425,7 @@ def ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
         for entry in fields.entries():
             authorization = Items(entry)
             authorization.take()  # chain
-            handed.append(authorization.data(20))
+            delegates.append(authorization.data(20))
             for _ in ("nonce", "parity", "r", "s"):
                 authorization.take()
             authorization.end()
@@ -397,9 +445,9 @@ def ethereum(message: bytes, old: bool = False) -> Iterator[Effect]:
         yield Unknown(f"a new contract on {spoken(chain)}, which has {len(data)} bytes of code")
         if value:
             yield Pay(coin, value, "that contract")
-    for contract in handed:
-        who = public.ethereum_address(contract)
-        yield Unknown(f"an account on {spoken(chain)} is handed to the contract {who} (EIP-7702)")
+    for contract in delegates:
+        delegate = public.ethereum_address(contract)
+        yield Unknown(f"an account on {spoken(chain)} is handed to the contract {delegate} (EIP-7702)")
     if blobs:
         yield Unknown(f"{len(blobs)} blobs of data, of which it has only the hashes (EIP-4844)")
     yield Pay(coin, gas * price + len(blobs) * 2**17 * blob_price, NETWORK)
@@ -415,22 +463,26 @@ def coin_of(chain: str) -> Asset:
 def call(
     chain: str, caller: str, depth: int, to: bytes, value: int, data: bytes, old: bool = False
 ) -> Iterator[Effect]:
-    """What happens if `caller` ("": the key that signs) calls a contract; depth: of accounts in between."""
+    """Yield the effects of a call from `caller` to the address `to`.
+
+    An empty `caller` is the signing key. `depth` is the number of Safes between the signing key and this
+    call.
+    """
     contract = public.ethereum_address(to)
     if value or not data:
         yield Pay(TRX if chain == "Tron" and not old else coin_of(chain), value, contract, caller)
     if not data:
         return
-    name, found = FUNCTIONS.get(data[:4].hex(), ""), None
+    name, values = FUNCTIONS.get(data[:4].hex(), ""), None
     with suppress(Unclear):
-        found = arguments(name, data[4:]) if name else None
-    if found is None:
+        values = arguments(name, data[4:]) if name else None
+    if values is None:
         yield Call(chain, contract, data[:4].hex(), caller)
         yield from dangers(chain, contract, depth, data)
     elif data[:4].hex() in OF_SAFES:
-        yield from of_safe(chain, contract, depth, name.partition("(")[0], found, old)
+        yield from of_safe(chain, contract, depth, name.partition("(")[0], values, old)
     else:
-        yield from token(Asset(chain, contract), caller, name.partition("(")[0], found, old)
+        yield from token(Asset(chain, contract), caller, name.partition("(")[0], values, old)
 
 
 def dangers(chain: str, account: str, depth: int, data: bytes) -> Iterator[Effect]:
@@ -442,47 +494,49 @@ def dangers(chain: str, account: str, depth: int, data: bytes) -> Iterator[Effec
     if name is None:
         return
     function, _, types = name[:-1].partition("(")
-    found: list[Any] = []
+    values: list[Any] = []
     for at, kind in enumerate(types.split(",")):
         word = rest[32 * at : 32 * at + 32].ljust(32, b"\0")
         number = int.from_bytes(word, "big")
         if kind != "bytes":
-            found.append({"address": word[12:], "uint8": word[31]}.get(kind, number))
+            values.append({"address": word[12:], "uint8": word[31]}.get(kind, number))
             continue
         last = number + 32 + int.from_bytes(rest[number : number + 32], "big")
         if last > len(rest):
             yield Unknown(f"a malformed transaction may take Safe {account} and all that it has", True)
             return
-        found.append(rest[number + 32 : last])
-    for effect in of_safe(chain, account, depth, function, found, False):
+        values.append(rest[number + 32 : last])
+    for effect in of_safe(chain, account, depth, function, values, False):
         if isinstance(effect, Owners) or (isinstance(effect, Unknown) and effect.takeover):
             yield effect
 
 
 def of_safe(
-    chain: str, account: str, depth: int, function: str, found: Sequence[Any], old: bool
+    chain: str, account: str, depth: int, function: str, values: Sequence[Any], old: bool
 ) -> Iterator[Effect]:
-    """Yield what a function of OF_SAFES or SEARCHED does with the Safe at `account`."""
+    """Yield the effects of a function in `OF_SAFES` or `SEARCHED` on the Safe at `account`."""
     if function.startswith("exec"):
-        # Modules give only the first four arguments, and get no refund.
-        yield from safe(chain, account, depth + 1, [*found, *[0] * (10 - len(found))], old)
+        # Modules pass only the first four arguments and get no gas refund.
+        yield from safe(chain, account, depth + 1, [*values, *[0] * (10 - len(values))], old)
         return
     if function in ("approveHash", "signMessage"):
         yield Unknown(f"an approved hash may stand for any transaction of Safe {account}", True)
         return
-    named = [public.ethereum_address(each) for each in found if isinstance(each, bytes)]
+    addresses = [public.ethereum_address(value) for value in values if isinstance(value, bytes)]
     if function in TAKEOVERS:
-        yield Unknown(f"{TAKEOVERS[function]} {named[0]} may take Safe {account} and all that it has", True)
+        yield Unknown(
+            f"{TAKEOVERS[function]} {addresses[0]} may take Safe {account} and all that it has", True
+        )
     elif function == "setGuard":
-        if any(found[0]):
-            yield Unknown(f"guard {named[0]} may lock Safe {account} for ever", True)
+        if any(values[0]):
+            yield Unknown(f"guard {addresses[0]} may lock Safe {account} for ever", True)
     else:
-        added = named[-1] if function in ("addOwnerWithThreshold", "swapOwner") else ""
-        removed = named[1] if function in ("removeOwner", "swapOwner") else ""
-        yield Owners(chain, account, added, removed, None if function == "swapOwner" else found[-1])
+        added = addresses[-1] if function in ("addOwnerWithThreshold", "swapOwner") else ""
+        removed = addresses[1] if function in ("removeOwner", "swapOwner") else ""
+        yield Owners(chain, account, added, removed, None if function == "swapOwner" else values[-1])
 
 
-# Functions of a Safe by their selectors.
+# The functions of a Safe that are decoded, by selector.
 OF_SAFES = {
     "6a761202": "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)",
     "610b5925": "enableModule(address)",
@@ -495,7 +549,7 @@ OF_SAFES = {
     "e318b52b": "swapOwner(address,address,address)",
     "694e80c3": "changeThreshold(uint256)",
 }
-# Functions that stay unknown calls, and are only searched for dangers.
+# These functions are reported as unknown calls, and are only searched for takeovers and owner changes.
 SEARCHED = {
     "e19a9dd9": "setGuard(address)",
     "468721a7": "execTransactionFromModule(address,uint256,bytes,uint8)",
@@ -508,7 +562,8 @@ TAKEOVERS = {
     "setFallbackHandler": "fallback handler",
     "changeMasterCopy": "implementation",
 }
-# By the first four bytes of the Keccak hash of their names: ERC-20, ERC-721, ERC-1155 and Safe.
+# The decoded functions of ERC-20, ERC-721, ERC-1155 and Safe, by selector (the first four bytes of the Keccak
+# hash of the function's signature).
 FUNCTIONS = {
     "a9059cbb": "transfer(address,uint256)",
     "23b872dd": "transferFrom(address,address,uint256)",
@@ -523,29 +578,33 @@ FUNCTIONS = {
     **OF_SAFES,
 }
 MULTI_SEND = "8d80ff0a"
-# Safe's own code for it: 1.3.0, at two addresses for each of two contracts, and 1.4.1.
+# Safe's official MultiSend contracts: version 1.3.0 has two contracts at two addresses each, and 1.4.1 has
+# two.
 MULTI_SENDS = (
     *("a238cbeb142c10ef7ad8442c6d1f9e89e07e7761", "998739bfdaadde7c933b942a68053933098f9eda"),
     *("40a2accbd92bca938b02010e17a5b8929b49130d", "a1dabef33b3b82c7814b6d82a79e50f4ac44102b"),
     *("38869bf66a61cf6bdb996a6ae40d5853fd43b526", "9641d764fc13c8b624c04430c7356c1c7c8102e2"),
 )
-# Those of 1.5.0, which call the Safe itself in place of the zero address.
+# The MultiSend contracts of version 1.5.0, which treat the zero address as the Safe itself.
 NEW_MULTI_SENDS = ("218543288004cd07832472d464648173c77d7eb7", "a83c336b20401af773b6219ba5027174338d1836")
 MAX_DEPTH = 4
 
 
 def arguments(function: str, data: bytes) -> list[Any]:
-    """By the Solidity ABI in strict mode: accounts as 20 bytes, numbers, bytes and lists of numbers. What is
-    longer than a word stands behind all words, in order, without a gap."""
+    """Decode the arguments of `function` by the Solidity ABI in strict mode.
+
+    The results are 20-byte addresses, numbers, bytes and lists of numbers. Strict mode requires all dynamic
+    values to follow the fixed words in order and without gaps.
+    """
     types = function.partition("(")[2].rstrip(")").split(",")
-    found: list[Any] = []
+    values: list[Any] = []
     end = 32 * len(types)
     for at, kind in enumerate(types):
         word = data[32 * at : 32 * at + 32]
         number = int.from_bytes(word, "big")
         if kind == "address":
             expect(word[:12] == bytes(12))
-            found.append(word[12:])
+            values.append(word[12:])
         elif kind in ("bytes", "uint256[]"):
             size = int.from_bytes(data[end : end + 32], "big")
             expect(number == end)
@@ -554,43 +613,47 @@ def arguments(function: str, data: bytes) -> list[Any]:
             rest = data[start:end]
             if kind == "bytes":
                 expect(not any(rest[size:]))
-                found.append(rest[:size])
+                values.append(rest[:size])
             else:
-                found.append([int.from_bytes(rest[i : i + 32], "big") for i in range(0, len(rest), 32)])
+                values.append([int.from_bytes(rest[i : i + 32], "big") for i in range(0, len(rest), 32)])
         else:
             expect(number < {"bool": 2, "uint8": 2**8}.get(kind, 2**256))
-            found.append(number)
-    # Also if some of it was cut off.
+            values.append(number)
+    # This also rejects truncated data.
     expect(len(data) == end)
-    return found
+    return values
 
 
-def token(asset: Asset, caller: str, function: str, found: Sequence[Any], old: bool) -> Iterator[Effect]:
-    """`transferFrom` and `approve` mean an amount of a token, or one item of a collection."""
+def token(asset: Asset, caller: str, function: str, values: Sequence[Any], old: bool) -> Iterator[Effect]:
+    """Yield the effects of an ERC-20, ERC-721 or ERC-1155 function.
+
+    In `transferFrom` and `approve`, the number may be a token amount or the id of an item in a collection.
+    """
     chain, contract = asset.chain, asset.contract
     either = Asset(chain, contract, unsure=True)
-    first = public.ethereum_address(found[0])
+    first = public.ethereum_address(values[0])
     if function == "transfer":
-        yield Pay(asset, found[1], first, caller)
+        yield Pay(asset, values[1], first, caller)
     elif function == "approve":
-        yield Allow(either, found[1], first, caller)
+        yield Allow(either, values[1], first, caller)
     elif function == "increaseAllowance":
-        yield Allow(asset, found[1], first, caller, more=True)
+        yield Allow(asset, values[1], first, caller, more=True)
     elif function == "permit":
-        spender = public.ethereum_address(found[1])
-        yield Allow(asset, found[2], spender, first, deadline=end(found[3] or FOR_EVER))
+        spender = public.ethereum_address(values[1])
+        yield Allow(asset, values[2], spender, first, deadline=end(values[3] or FOR_EVER))
     elif function == "setApprovalForAll":
-        yield Allow(asset, None if found[1] else 0, first, caller)
+        yield Allow(asset, None if values[1] else 0, first, caller)
     else:
-        to = public.ethereum_address(found[1])
+        to = public.ethereum_address(values[1])
         if function == "transferFrom":
-            yield Pay(either, found[2], to, first)
+            yield Pay(either, values[2], to, first)
             return
-        # Of items: accounts, number, amount where there can be several of one, data for who gets them.
-        data = found[-1] if len(found) > 3 else b""
-        numbers, amounts = [found[2]], [found[3] if len(found) == 5 else 1]
+        # The arguments of a transfer of items are both accounts, the item id, the amount (ERC-1155 only), and
+        # data for the recipient.
+        data = values[-1] if len(values) > 3 else b""
+        numbers, amounts = [values[2]], [values[3] if len(values) == 5 else 1]
         if function == "safeBatchTransferFrom":
-            numbers, amounts = found[2], found[3]
+            numbers, amounts = values[2], values[3]
         if len(numbers) != len(amounts):
             yield Unknown(f"a transfer in collection {contract} with more items than amounts, or fewer")
             return
@@ -602,13 +665,16 @@ def token(asset: Asset, caller: str, function: str, found: Sequence[Any], old: b
             yield Unknown(f"{len(data)} bytes that {to} gets with it")
 
 
-def safe(chain: str, account: str, depth: int, found: Sequence[Any], old: bool) -> Iterator[Effect]:
-    """A Safe's execTransaction: a call of its own; or the foreign code of a delegatecall, which may do
-    anything with it, unless that is Safe's own for several calls."""
+def safe(chain: str, account: str, depth: int, values: Sequence[Any], old: bool) -> Iterator[Effect]:
+    """Yield the effects of a Safe's execTransaction, whose arguments are in `values`.
+
+    The Safe makes either a call or a delegatecall. A delegatecall lets foreign code do anything with the
+    Safe, so it is decoded only if its target is Safe's own MultiSend contract.
+    """
     if depth > MAX_DEPTH:
         yield Unknown(f"a transaction of Safe {account} within too many others", True)
         return
-    to, value, data, operation, _, _, gas_price, _, refund_to, _ = found
+    to, value, data, operation, _, _, gas_price, _, refund_to, _ = values
     steps = [(operation, to, value, data)]
     is_new = to.hex() in NEW_MULTI_SENDS and not old
     if operation and (is_new or to.hex() in MULTI_SENDS) and data[:4].hex() == MULTI_SEND:
@@ -619,20 +685,20 @@ def safe(chain: str, account: str, depth: int, found: Sequence[Any], old: bool) 
             target = bytes.fromhex(account[2:])
         code = public.ethereum_address(target)
         why = f"DELEGATECALL: code of {code} may take Safe {account} and all that it has"
-        done: Any = (
+        effects: Any = (
             [Unknown(why, True)] if kind else call(chain, account, depth, target, amount, content, old)
         )
-        for effect in done:
+        for effect in effects:
             yield replace(effect, via=(account, *effect.via))
     if not steps and not old:
         yield Unknown(f"a call of Safe {account} with an empty batch")
     if gas_price:
-        payee = public.ethereum_address(refund_to) if any(refund_to) else "whoever sends it"
-        yield Unknown(f"Safe {account} pays {payee} for gas, and nothing here says how much")
+        recipient = public.ethereum_address(refund_to) if any(refund_to) else "whoever sends it"
+        yield Unknown(f"Safe {account} pays {recipient} for gas, and nothing here says how much")
 
 
 def several(data: bytes) -> list[tuple[int, bytes, int, bytes]]:
-    """Of MultiSend, one behind the other: operation, account, value, size of the data, data."""
+    """Split the packed calls of a MultiSend into (operation, address, value, data)."""
     steps, at = [], 0
     while at < len(data):
         head = data[at : at + 85]
@@ -658,8 +724,11 @@ MAX_STRUCTS, MAX_NESTED = 32, 16
 
 @dataclass(frozen=True)
 class Typed:
-    """signed: what the key signs the Keccak hash of; kind: the text of the message's type, which says all its
-    fields; lines: all that is in it, for people."""
+    """Parsed EIP-712 typed data.
+
+    `signed` holds the bytes whose Keccak hash is signed. `kind` is the encodeType text of the message, which
+    names all of its fields. `lines` lists the whole content for display.
+    """
 
     signed: bytes
     domain: Mapping[str, Any]
@@ -669,34 +738,39 @@ class Typed:
 
 
 def typed(data: bytes) -> Typed:
-    """From the JSON that wallets get. What its types do not name would be seen and not signed: it must not be
-    there. Raises Unclear."""
+    """Parse and hash typed data in the JSON form that wallets receive. Raises `Unclear`.
+
+    A value that the types do not declare is rejected, because it would be displayed but not signed.
+    """
     try:
-        given = public.parse_json(data.decode(), "typed data")
+        document = public.parse_json(data.decode(), "typed data")
     except (UnicodeDecodeError, public.Fault):
         raise Unclear from None
-    expect(isinstance(given, dict) and set(given) == {"types", "domain", "primaryType", "message"})
-    types, domain, primary = given["types"], given["domain"], given["primaryType"]
+    expect(isinstance(document, dict) and set(document) == {"types", "domain", "primaryType", "message"})
+    types, domain, primary = document["types"], document["domain"], document["primaryType"]
     expect(isinstance(types, dict) and isinstance(domain, dict) and len(types) <= MAX_STRUCTS)
-    usual = [{"name": name, "type": kind} for name, kind in DOMAIN_TYPES.items() if name in domain]
-    structs = Structs({"EIP712Domain": usual, **types})
+    domain_fields = [{"name": name, "type": kind} for name, kind in DOMAIN_TYPES.items() if name in domain]
+    structs = Structs({"EIP712Domain": domain_fields, **types})
     expect(all(DOMAIN_TYPES.get(name) == kind for name, kind in structs.fields["EIP712Domain"].items()))
     expect(isinstance(primary, str) and primary != "EIP712Domain" and primary in structs.fields)
     shown_domain, domain_hash = structs.value("", "EIP712Domain", domain, 0)
-    message, message_hash = structs.value("", primary, given["message"], 0)
+    message, message_hash = structs.value("", primary, document["message"], 0)
     signed = b"\x19\x01" + domain_hash + message_hash
     return Typed(signed, shown_domain, structs.text(primary), message, structs.lines)
 
 
 class Structs:
-    """Types by name: each field's name and type. lines: of the values that were read."""
+    """The struct types of an EIP-712 document, with their encoder.
 
-    def __init__(self, given: Mapping[str, Any]) -> None:
+    `fields` maps each struct to its field names and types. `lines` collects the encoded values for display.
+    """
+
+    def __init__(self, types: Mapping[str, Any]) -> None:
         self.lines: list[str] = []
         self.fields: dict[str, dict[str, str]] = {}
         self.hashes: dict[str, bytes] = {}
         name = re.compile(r"[A-Za-z_$][A-Za-z0-9_$]{0,63}")
-        for struct, members in given.items():
+        for struct, members in types.items():
             expect(name.fullmatch(struct) is not None and not is_atom(struct) and isinstance(members, list))
             fields = self.fields[struct] = {}
             for member in members:
@@ -712,44 +786,53 @@ class Structs:
                 expect(is_atom(base) or base in self.fields)
 
     def text(self, struct: str) -> str:
-        """encodeType: the struct, and then by name all that it is made of."""
-        needed, found = [struct], {struct}
-        for each in needed:
-            bases = {kind.partition("[")[0] for kind in self.fields[each].values()}
-            new = sorted(bases & set(self.fields) - found)
+        """Return encodeType of `struct`: its definition, then those of its dependencies by name."""
+        needed, seen = [struct], {struct}
+        for dependency in needed:
+            bases = {kind.partition("[")[0] for kind in self.fields[dependency].values()}
+            new = sorted(bases & set(self.fields) - seen)
             needed += new
-            found.update(new)
+            seen.update(new)
         parts = []
-        for each in [struct, *sorted(found - {struct})]:
-            members = ",".join(f"{kind} {name}" for name, kind in self.fields[each].items())
-            parts.append(f"{each}({members})")
+        for dependency in [struct, *sorted(seen - {struct})]:
+            members = ",".join(f"{kind} {name}" for name, kind in self.fields[dependency].items())
+            parts.append(f"{dependency}({members})")
         return "".join(parts)
 
-    def value(self, name: str, kind: str, given: Any, depth: int) -> tuple[Any, bytes]:
-        """What it is, and the 32 bytes that it has in what holds it (encodeData)."""
+    def value(self, name: str, kind: str, json_value: Any, depth: int) -> tuple[Any, bytes]:
+        """Validate a JSON value of type `kind`, and return it with its 32-byte encoding (encodeData)."""
         expect(depth <= MAX_NESTED)
         if kind.endswith("]"):
             inner, size = kind[: kind.rindex("[")], kind[kind.rindex("[") + 1 : -1]
-            expect(isinstance(given, list) and (size == "" or int(size) == len(given)))
-            self.say(depth, name, "" if given else "none")
-            found = [self.value(str(at), inner, each, depth + 1) for at, each in enumerate(given, start=1)]
-            return [each for each, _ in found], public.keccak256(b"".join(word for _, word in found))
+            expect(isinstance(json_value, list) and (size == "" or int(size) == len(json_value)))
+            self.say(depth, name, "" if json_value else "none")
+            elements = [
+                self.value(str(at), inner, element, depth + 1)
+                for at, element in enumerate(json_value, start=1)
+            ]
+            return [element for element, _ in elements], public.keccak256(
+                b"".join(word for _, word in elements)
+            )
         if kind not in self.fields:
-            value, word, shown = atom(kind, given)
+            value, word, shown = atom(kind, json_value)
             self.say(depth, name, shown)
             return value, word
         fields = self.fields[kind]
         self.say(depth, name or kind, "")
-        expect(isinstance(given, dict))
-        if kind == "SafeTx" and "baseGas" in given and given.get("dataGas") == given["baseGas"]:
-            # safe-eth-py says it by its older name as well.
-            given = {name: value for name, value in given.items() if name != "dataGas"}
-        expect(set(given) == set(fields))
+        expect(isinstance(json_value, dict))
+        if (
+            kind == "SafeTx"
+            and "baseGas" in json_value
+            and json_value.get("dataGas") == json_value["baseGas"]
+        ):
+            # safe-eth-py also includes baseGas under its older name.
+            json_value = {name: value for name, value in json_value.items() if name != "dataGas"}
+        expect(set(json_value) == set(fields))
         if kind not in self.hashes:
             self.hashes[kind] = public.keccak256(self.text(kind).encode())
         values, words = {}, [self.hashes[kind]]
         for field, type in fields.items():
-            values[field], word = self.value(field, type, given[field], depth + 1)
+            values[field], word = self.value(field, type, json_value[field], depth + 1)
             words.append(word)
         return values, public.keccak256(b"".join(words))
 
@@ -758,33 +841,34 @@ class Structs:
 
 
 def is_atom(kind: str) -> bool:
+    """Return whether `kind` is a built-in EIP-712 type rather than a struct or an array."""
     parts = ATOM.fullmatch(kind)
     return parts is not None and (parts[2] is None or (int(parts[2]) % 8 == 0 and int(parts[2]) <= 256))
 
 
-def atom(kind: str, given: Any) -> tuple[Any, bytes, str]:
-    """The value, its 32 bytes, and how people see it."""
+def atom(kind: str, value: Any) -> tuple[Any, bytes, str]:
+    """Validate a JSON value of a built-in type, and return the value, its 32-byte encoding and its text."""
     if kind == "bool":
-        expect(isinstance(given, bool))
-        return given, bytes(31) + bytes([given]), str(given).lower()
+        expect(isinstance(value, bool))
+        return value, bytes(31) + bytes([value]), str(value).lower()
     if kind == "string":
-        expect(isinstance(given, str))
+        expect(isinstance(value, str))
         try:
-            hashed = public.keccak256(given.encode())
+            hashed = public.keccak256(value.encode())
         except UnicodeEncodeError:
             raise Unclear from None
-        return given, hashed, quoted(given)
+        return value, hashed, quoted(value)
     if "int" in kind:
-        if isinstance(given, str):
-            digits = re.fullmatch(r"-?[0-9]{1,78}|0x[0-9a-fA-F]{1,64}", given)
+        if isinstance(value, str):
+            digits = re.fullmatch(r"-?[0-9]{1,78}|0x[0-9a-fA-F]{1,64}", value)
             expect(digits is not None)
-            given = int(given, 16 if given.startswith("0x") else 10)
+            value = int(value, 16 if value.startswith("0x") else 10)
         bits = int(kind.partition("int")[2])
         low, high = (0, 2**bits) if kind[0] == "u" else (-(2 ** (bits - 1)), 2 ** (bits - 1))
-        expect(type(given) is int and low <= given < high)
-        return given, (given % 2**256).to_bytes(32, "big"), str(given)
-    expect(isinstance(given, str) and re.fullmatch(r"0x([0-9a-fA-F]{2})*", given) is not None)
-    data = bytes.fromhex(given[2:])
+        expect(type(value) is int and low <= value < high)
+        return value, (value % 2**256).to_bytes(32, "big"), str(value)
+    expect(isinstance(value, str) and re.fullmatch(r"0x([0-9a-fA-F]{2})*", value) is not None)
+    data = bytes.fromhex(value[2:])
     if kind == "address":
         expect(len(data) == 20)
         address = public.ethereum_address(data)
@@ -796,14 +880,17 @@ def atom(kind: str, given: Any) -> tuple[Any, bytes, str]:
 
 
 def quoted(text: str) -> str:
-    """As JSON has it, with a number for each character that nobody sees."""
+    """Quote `text` as a JSON string in which all invisible characters are escaped."""
     return "".join(
-        each.encode("unicode_escape").decode() if not each.isprintable() or BLANK.match(each) else each
-        for each in json.dumps(text, ensure_ascii=False)
+        character.encode("unicode_escape").decode()
+        if not character.isprintable() or BLANK.match(character)
+        else character
+        for character in json.dumps(text, ensure_ascii=False)
     )
 
 
-# What typed data lets others have a contract do: ERC-2612, the older permits of DAI, ERC-3009, Permit2, Safe.
+# The EIP-712 types that authorize a contract to act: ERC-2612, DAI's older permit, ERC-3009, Permit2 and
+# Safe.
 PERMIT = "Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)"
 DAI_PERMIT = "Permit(address holder,address spender,uint256 nonce,uint256 expiry,bool allowed)"
 AUTHORIZATION = (
@@ -815,7 +902,7 @@ ALLOWANCE = re.compile(
     r"Permit(Single\(PermitDetails|Batch\(PermitDetails\[\]) details,address spender,uint256 sigDeadline\)"
     r"PermitDetails\(address token,uint160 amount,uint48 expiration,uint48 nonce\)"
 )
-# Good for one time, with or without more fields, which are for the spender's contract.
+# Permit2's single-use permits, with or without witness fields for the spender's contract.
 ONCE = re.compile(
     r"Permit(Batch)?(Witness)?TransferFrom\(TokenPermissions(\[\])? permitted,address spender,uint256 nonce,"
     r"uint256 deadline(,[^)]*)?\)(.*\))?TokenPermissions\(address token,uint256 amount\).*"
@@ -826,46 +913,49 @@ SAFE = re.compile(
 )
 
 
-def authorized(read: Typed, signer: str, old: bool = False) -> Iterator[Effect]:
-    """signer: the address of the key that signs. Names in the domain are free text: only contract and chain
-    say what it is for."""
-    kind, message = read.kind, read.message
-    chain = f"chain {read.domain['chainId']}" if "chainId" in read.domain else "any chain"
-    contract = read.domain.get("verifyingContract", "")
-    found: list[Effect] = []
+def authorized(typed_data: Typed, signer: str, old: bool = False) -> Iterator[Effect]:
+    """Yield the effects that signed typed data authorizes. `signer` is the address of the signing key.
+
+    The domain's name is free text, so only its contract and chain identify what the signature is for.
+    """
+    kind, message = typed_data.kind, typed_data.message
+    chain = f"chain {typed_data.domain['chainId']}" if "chainId" in typed_data.domain else "any chain"
+    contract = typed_data.domain.get("verifyingContract", "")
+    effects: list[Effect] = []
 
     def owner(address: str) -> str:
         return "" if address == signer else address
 
     if kind == PERMIT:
-        # Some tokens take a deadline of 0 for none.
+        # Some tokens treat a deadline of 0 as no deadline.
         by, until = owner(message["owner"]), end(message["deadline"] or FOR_EVER)
         asset = Asset(chain, contract)
-        found.append(Allow(asset, message["value"], message["spender"], by, deadline=until))
+        effects.append(Allow(asset, message["value"], message["spender"], by, deadline=until))
     elif kind == DAI_PERMIT:
         by, until = owner(message["holder"]), end(message["expiry"] or FOR_EVER)
         amount = 2**256 - 1 if message["allowed"] else 0
-        found.append(Allow(Asset(chain, contract), amount, message["spender"], by, deadline=until))
+        effects.append(Allow(Asset(chain, contract), amount, message["spender"], by, deadline=until))
     elif kind in (f"Transfer{AUTHORIZATION}", f"Receive{AUTHORIZATION}"):
         by, until = owner(message["from"]), end(message["validBefore"])
-        found.append(Pay(Asset(chain, contract), message["value"], message["to"], by, until))
+        effects.append(Pay(Asset(chain, contract), message["value"], message["to"], by, until))
     elif contract == PERMIT2 and ALLOWANCE.fullmatch(kind):
-        for each in listed(message["details"]):
-            amount = 2**256 - 1 if each["amount"] == 2**160 - 1 else each["amount"]
-            # 0 is the block that takes the permit, which may be any block up to the deadline.
-            asset, until = Asset(chain, each["token"]), end(each["expiration"] or message["sigDeadline"])
+        for entry in listed(message["details"]):
+            amount = 2**256 - 1 if entry["amount"] == 2**160 - 1 else entry["amount"]
+            # An expiration of 0 means the block in which the permit is used, which may be any block up to the
+            # deadline.
+            asset, until = Asset(chain, entry["token"]), end(entry["expiration"] or message["sigDeadline"])
             deadline = end(message["sigDeadline"])
-            found.append(Allow(asset, amount, message["spender"], until=until, deadline=deadline))
+            effects.append(Allow(asset, amount, message["spender"], until=until, deadline=deadline))
     elif contract == PERMIT2 and ONCE.fullmatch(kind):
-        for each in listed(message["permitted"]):
-            asset, until = Asset(chain, each["token"]), end(message["deadline"])
-            found.append(Allow(asset, each["amount"], message["spender"], until=until))
+        for entry in listed(message["permitted"]):
+            asset, until = Asset(chain, entry["token"]), end(message["deadline"])
+            effects.append(Allow(asset, entry["amount"], message["spender"], until=until))
         if more := list(message)[4:]:
-            found.append(Unknown(f"what {message['spender']} has to do for it ({', '.join(more)})"))
+            effects.append(Unknown(f"what {message['spender']} has to do for it ({', '.join(more)})"))
     elif contract and SAFE.fullmatch(kind):
         accounts = {name: bytes.fromhex(message[name][2:]) for name in ("to", "gasToken", "refundReceiver")}
-        found += safe(chain, contract, 1, list({**message, **accounts}.values()), old)
-    if not found or not contract:
+        effects += safe(chain, contract, 1, list({**message, **accounts}.values()), old)
+    if not effects or not contract:
         where = f"{contract or 'any contract'} on {spoken(chain)}"
         values = [*message.values()]
         name, hides = kind.partition("(")[0], ""
@@ -875,25 +965,27 @@ def authorized(read: Typed, signer: str, old: bool = False) -> Iterator[Effect]:
             elif name == "SafeMessage" and text_of(values[0], "none") is None:
                 hides = f": {len(values[0])} bytes that may stand for any transaction"
         yield Unknown(f"typed data ({name}) for {where}{hides}", bool(hides))
-        # ERC-4337. Without the second test a string could pass for an address.
+        # This is an ERC-4337 operation. Without the second condition, a string could pass as the Safe's
+        # address.
         if name == "SafeOp" and re.search(r"[(,]address safe[,)]", kind[: kind.index(")") + 1]):
             data = message.get("callData")
             yield from dangers(chain, message["safe"], 0, data) if isinstance(data, bytes) else ()
         return
-    if "chainId" not in read.domain:
+    if "chainId" not in typed_data.domain:
         yield Unknown("it names no chain, so that it counts on every one")
-    yield from found
+    yield from effects
 
 
 def listed(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]
 
 
-# The year 10000: as good as no limit.
+# This is the year 10000, which counts as no limit.
 FOR_EVER = 253_402_300_800
 
 
 def end(seconds: int) -> int | None:
+    """Return a Unix time limit, or None if it is so far away that it is no limit."""
     return seconds if seconds < FOR_EVER else None
 
 
@@ -907,39 +999,45 @@ TOKEN_PROGRAMS = (
     "TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb",
 )
 ACCOUNT_PROGRAM = "ATokenGPvbdGVxr1b2hvZbsiqW5xWH25efTNsLJA8knL"
-# What stays in a new account for a token, in lamports.
+# The rent deposit of a new token account, in lamports.
 DEPOSIT = 2_039_280
 
 
 def token_accounts(owner: str, token: str) -> list[str]:
-    """Those that wallets pay to, one for each program."""
+    """Return the owner's associated token accounts for `token`, one for each token program."""
     return [token_account(owner, program, token) for program in TOKEN_PROGRAMS]
 
 
 @cache
 def token_account(owner: str, program: str, token: str) -> str:
-    """spl.solana.com/associated-token-account: the first hash that is no point of the curve."""
+    """Return the address of an associated token account (spl.solana.com/associated-token-account).
+
+    The address is the first candidate hash that is not a point on the curve.
+    """
     seeds = b"".join(map(key_of, (owner, program, token)))
     end = key_of(ACCOUNT_PROGRAM) + b"ProgramDerivedAddress"
     for number in range(255, -1, -1):
-        found = hashlib.sha256(seeds + bytes([number]) + end).digest()
+        candidate = hashlib.sha256(seeds + bytes([number]) + end).digest()
         try:
-            public.ED25519.decode(found, "")
+            public.ED25519.decode(candidate, "")
         except public.Fault:
-            return public.base58(found)
+            return public.base58(candidate)
     raise Unclear
 
 
 def key_of(address: str) -> bytes:
-    """32 bytes, from Base58."""
+    """Decode a Base58 Solana address to 32 bytes."""
     number = 0
-    for letter in address:
-        number = 58 * number + "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz".index(letter)
+    for character in address:
+        number = 58 * number + "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz".index(character)
     return number.to_bytes(32, "big")
 
 
 class Packed:
-    """Bytes of a message; sizes are compact-u16: seven bits a byte, the lowest first, and none too many."""
+    """A byte reader for Solana messages.
+
+    Sizes are compact-u16: seven bits in each byte, lowest bits first, in the shortest form only.
+    """
 
     def __init__(self, data: bytes) -> None:
         self.data = data
@@ -960,6 +1058,7 @@ class Packed:
         raise Unclear
 
     def sized(self) -> bytes:
+        """Read a size and then that many bytes."""
         return self.take(self.size())
 
     def end(self) -> None:
@@ -967,8 +1066,10 @@ class Packed:
 
 
 def newer(rest: Packed, size: int, signers: int) -> tuple[list[str], list[tuple[int, bytes, bytes]], int]:
-    """Version 1 (SIMD-0385): accounts, steps, and the lamports for a place in front. The signatures stand
-    behind it."""
+    """Parse a version 1 message (SIMD-0385) into accounts, instructions and the priority fee in lamports.
+
+    The size limit includes the signatures, which follow the message.
+    """
     expect(64 * signers + size <= 4096 and signers <= 12)
     mask = int.from_bytes(rest.take(4), "little")
     rest.take(32)
@@ -983,7 +1084,7 @@ def newer(rest: Packed, size: int, signers: int) -> tuple[list[str], list[tuple[
 
 
 def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
-    """Legacy, and versions 0 and 1. The fees come last."""
+    """Yield the effects of a Solana message (legacy, version 0 or version 1), with the fee last."""
     version = message[0] if message[:1] in (b"\x80", b"\x81") else 0
     rest = Packed(message[1:] if version else message)
     signers, signers_read, others_read = rest.take(3)
@@ -991,17 +1092,18 @@ def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
     if version == 0x81:
         accounts, steps, tip = newer(rest, len(message), signers)
     else:
-        # A transaction: the number of signatures, the signatures, the message.
+        # The size limit is for the whole transaction: the number of signatures, the signatures and the
+        # message.
         expect(1 + 64 * signers + len(message) <= 1232)
         accounts = [public.base58(rest.take(32)) for _ in range(rest.size())]
-        rest.take(32)  # a recent block, or a nonce
+        rest.take(32)  # the recent blockhash or a durable nonce
         steps = [(rest.take(1)[0], rest.sized(), rest.sized()) for _ in range(rest.size())]
         tables = [(rest.take(32), rest.sized() + rest.sized()) for _ in range(rest.size() if version else 0)]
     rest.end()
     expect(signers_read < signers <= len(accounts) - others_read)
-    known = len(accounts) + sum(len(places) for _, places in tables)
-    for program, named, _ in steps:
-        expect(0 < program < len(accounts) and all(place < known for place in named))
+    account_count = len(accounts) + sum(len(places) for _, places in tables)
+    for program, account_indices, _ in steps:
+        expect(0 < program < len(accounts) and all(place < account_count for place in account_indices))
 
     def payer(place: int) -> str:
         return accounts[place] if place or signers > 1 else ""
@@ -1012,16 +1114,17 @@ def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
         yield Unknown(f"{why}, and calls {programs}" if programs else why)
     units, unit_price = list[int](), list[int]()
     owners = {}
-    for program, named, data in steps if not tables else ():
-        # Makes an account for a token: payer, account, owner, token, and the programs of both.
-        if accounts[program] == ACCOUNT_PROGRAM and len(named) == 6 and data in (b"", b"\0", b"\1"):
-            owner, token, tokens = (accounts[named[at]] for at in (2, 3, 5))
+    for program, account_indices, data in steps if not tables else ():
+        # This instruction creates an associated token account. Its accounts are the payer, the new account,
+        # the owner, the mint, the system program and the token program.
+        if accounts[program] == ACCOUNT_PROGRAM and len(account_indices) == 6 and data in (b"", b"\0", b"\1"):
+            owner, token, tokens = (accounts[account_indices[at]] for at in (2, 3, 5))
             if tokens in TOKEN_PROGRAMS:
                 owners[token_account(owner, tokens, token)] = owner
-    for at, (program, named, data) in enumerate(steps):
-        name, shape = accounts[program], (len(data), len(named))
-        # Heap size, unit limit, unit price, size of loaded accounts. The runtime reads the number and ignores
-        # both the rest of the data and the accounts.
+    for at, (program, account_indices, data) in enumerate(steps):
+        name, shape = accounts[program], (len(data), len(account_indices))
+        # The instructions set the heap size, the unit limit, the unit price and the size of loaded accounts.
+        # The runtime reads the number and ignores both the rest of the data and the accounts.
         width = {1: 4, 2: 4, 3: 8, 4: 4}.get(data[0], 0) if data and name == BUDGET_PROGRAM else 0
         if 0 < width < len(data):
             if data[0] in (2, 3) and (not old or shape == (1 + width, 0)):
@@ -1030,30 +1133,32 @@ def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
             pass
         elif name == SYSTEM_PROGRAM and data[:4] == b"\2\0\0\0" and shape == (12, 2):
             amount = int.from_bytes(data[4:], "little")
-            yield Pay(SOL, amount, accounts[named[1]], payer(named[0]))
-        elif at == 0 and name == SYSTEM_PROGRAM and data == b"\4\0\0\0" and len(named) == 3:
-            pass  # uses up a nonce, which stands in place of the recent block
+            yield Pay(SOL, amount, accounts[account_indices[1]], payer(account_indices[0]))
+        elif at == 0 and name == SYSTEM_PROGRAM and data == b"\4\0\0\0" and len(account_indices) == 3:
+            pass  # advances the durable nonce that replaces the recent blockhash
         elif name in TOKEN_PROGRAMS and data[:1] == b"\x0c" and shape == (10, 4):
-            # TransferChecked: from, token, to, owner. Whose token account `to` is, else only the chain knows.
-            asset = Asset("Solana", accounts[named[1]], decimals=data[9])
+            # The accounts of TransferChecked are source, mint, destination and owner. Unless this message
+            # creates the destination, only the chain knows its owner.
+            asset = Asset("Solana", accounts[account_indices[1]], decimals=data[9])
             amount = int.from_bytes(data[1:9], "little")
-            to = accounts[named[2]]
-            yield Pay(asset, amount, owners.get(to, f"token account {to}"), payer(named[3]))
+            to = accounts[account_indices[2]]
+            yield Pay(asset, amount, owners.get(to, f"token account {to}"), payer(account_indices[3]))
         elif (
             name == ACCOUNT_PROGRAM
-            and len(named) == 6
+            and len(account_indices) == 6
             and data in (b"", b"\0", b"\1")
-            and accounts[named[5]] in TOKEN_PROGRAMS
+            and accounts[account_indices[5]] in TOKEN_PROGRAMS
         ):
-            yield Pay(SOL, DEPOSIT, accounts[named[2]], payer(named[0]), rent=True)
-            # The newer program's deposit may be higher.
-            if accounts[named[5]] != TOKEN_PROGRAMS[0]:
+            yield Pay(SOL, DEPOSIT, accounts[account_indices[2]], payer(account_indices[0]), rent=True)
+            # The deposit may be higher with the newer token program (Token-2022).
+            if accounts[account_indices[5]] != TOKEN_PROGRAMS[0]:
                 yield Call("Solana", name, data[:8].hex())
         else:
             yield Call("Solana", name, data[:8].hex())
-    # solana.com/docs/core/fees: a price in millionths for each unit, of which there are 1.4 million at most.
-    most = min(max(units, default=1_400_000), 1_400_000)
-    price = (most * max(unit_price, default=0) + 999_999) // 1_000_000
+    # The price is in micro-lamports for each compute unit, and there are at most 1.4 million units
+    # (solana.com/docs/core/fees).
+    unit_limit = min(max(units, default=1_400_000), 1_400_000)
+    price = (unit_limit * max(unit_price, default=0) + 999_999) // 1_000_000
     if tip is not None:
         # Version 1 should ignore a price in an instruction, but not every runtime does.
         price = tip if old else max(tip, price)
@@ -1063,7 +1168,8 @@ def solana(message: bytes, old: bool = False) -> Iterator[Effect]:
 # --- Tron's transactions ------------------------------------------------------------------------------------
 
 TRX = Asset("Tron", symbol="TRX", decimals=6)
-# tronprotocol/protocol, Tron.proto: what a transaction may do here, with its number.
+# The Tron contract types that are decoded, by number and type URL, with their field layout
+# (tronprotocol/protocol, Tron.proto).
 TRON_TYPES = {
     (1, b"type.googleapis.com/protocol.TransferContract"): "bbn",
     (31, b"type.googleapis.com/protocol.TriggerSmartContract"): "bbnb",
@@ -1071,10 +1177,13 @@ TRON_TYPES = {
 
 
 def buffers(data: bytes, kinds: str) -> list[Any]:
-    """Fields of a Protocol Buffer, by their numbers from 1 on. kinds: n: number, b: bytes, m: many of those,
-    -: none."""
+    """Parse a Protocol Buffers message strictly, and return its fields in the order of their numbers.
+
+    `kinds` has one character for each field number, starting at 1: "n" for a number, "b" for bytes, "m" for
+    repeated bytes, and "-" for a field that must be absent.
+    """
     rest, last = data, 0
-    found: list[Any] = [{"n": 0, "b": b"", "m": [], "-": None}[kind] for kind in kinds]
+    values: list[Any] = [{"n": 0, "b": b"", "m": [], "-": None}[kind] for kind in kinds]
 
     def number() -> int:
         nonlocal rest
@@ -1097,12 +1206,12 @@ def buffers(data: bytes, kinds: str) -> list[Any]:
         if kind == 2:
             expect(value <= len(rest))
             value, rest = rest[:value], rest[value:]
-        found[field - 1], last = [*found[field - 1], value] if form == "m" else value, field
-    return found
+        values[field - 1], last = [*values[field - 1], value] if form == "m" else value, field
+    return values
 
 
 def tron(message: bytes, old: bool = False) -> Iterator[Effect]:
-    """A payment, or the call of a contract, which are Ethereum's. The fee comes last."""
+    """Yield the effects of a Tron payment or EVM-style contract call, with the fee last."""
     raw = buffers(message, "b--b---n--b--n---n")
     number, wrapped = buffers(raw[10], "nb")
     name, content = buffers(wrapped, "bb")
@@ -1114,7 +1223,8 @@ def tron(message: bytes, old: bool = False) -> Iterator[Effect]:
         yield Pay(TRX, value, public.base58check(to), payer)
     for effect in call("Tron", payer, 0, to[1:], 0, data, old) if data else ():
         yield on_tron(effect)
-    # For each byte with signature and result, and for an account that is new.
+    # The bound adds bandwidth for each byte, including signature and result, and the activation of a new
+    # account.
     fee = raw[17] + 1000 * (len(message) + 134) + 1_100_000
     yield Pay(TRX, fee, NETWORK, payer)
 
@@ -1124,7 +1234,7 @@ COSMOS_ACCOUNT = re.compile(b"[a-z]{1,20}1[qpzry9x8gf2tvdw0s3jn54khce6mua7l]{38,
 
 
 def cosmos(message: bytes) -> Iterator[Effect]:
-    """Payments, cosmos/tx/v1beta1/tx.proto: SignDoc. The fees come last."""
+    """Yield the payments of a Cosmos SignDoc (cosmos/tx/v1beta1/tx.proto), with the fees last."""
     body, auth, chain_id, _ = buffers(message, "bbbn")
     steps, memo, _ = buffers(body, "mbn")
     signers, fee = buffers(auth, "mb")
@@ -1141,18 +1251,20 @@ def cosmos(message: bytes) -> Iterator[Effect]:
         for coin in coins:
             yield Pay(*cosmos_coin(chain, coin), to.decode(), sender.decode())
     if memo:
-        words = text_of(memo, "none")
-        expect(words is not None)
-        yield Text(words or "")
+        memo_text = text_of(memo, "none")
+        expect(memo_text is not None)
+        yield Text(memo_text or "")
     for coin in fees:
         yield Pay(*cosmos_coin(chain, coin), NETWORK, first)
 
 
 def cosmos_coin(chain: str, coin: bytes) -> tuple[Asset, int]:
+    """Parse a protobuf Coin into its asset and amount."""
     return named_coin(chain, *buffers(coin, "bb"))
 
 
 def named_coin(chain: str, name: bytes, amount: bytes) -> tuple[Asset, int]:
+    """Validate a Cosmos denomination and its decimal amount, and return the asset and the amount."""
     expect(bool(re.fullmatch(b"[A-Za-z][A-Za-z0-9/:._-]{2,127}", name)))
     expect(bool(re.fullmatch(b"[1-9][0-9]{0,77}", amount)))
     return Asset(chain, name.decode()), int(amount)
@@ -1176,10 +1288,10 @@ def amino(text: str) -> Iterator[Effect]:
     """Yield the payments of a StdSignDoc (SIGN_MODE_LEGACY_AMINO_JSON). The fees come last."""
     try:
         document = json.loads(text)
-        again = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+        canonical = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
     except (ValueError, RecursionError):
         raise Unclear from None
-    expect(again.replace("&", "\\u0026").replace("<", "\\u003c").replace(">", "\\u003e") == text)
+    expect(canonical.replace("&", "\\u0026").replace("<", "\\u003c").replace(">", "\\u003e") == text)
     document.pop("timeout_height", None)
     kinds = {"chain_id": str, "msgs": list, "memo": str, "fee": dict}
     chain_id, steps, memo, fee, _, _ = members(
@@ -1187,8 +1299,8 @@ def amino(text: str) -> Iterator[Effect]:
     )
     expect(bool(steps) and bool(re.fullmatch("[A-Za-z0-9][A-Za-z0-9_.-]{0,49}", chain_id)))
 
-    def coins(given: list[Any]) -> Iterator[tuple[Asset, int]]:
-        for each in given:
+    def coins(entries: list[Any]) -> Iterator[tuple[Asset, int]]:
+        for each in entries:
             name, amount = members(each, {"denom": str, "amount": str})
             yield named_coin(f"{chain_id} (Cosmos)", name.encode(), amount.encode())
 
@@ -1206,7 +1318,7 @@ def amino(text: str) -> Iterator[Effect]:
 
 
 def buffered(message: bytes, old: bool = False) -> Iterator[Effect]:
-    """Of Tron, or of a chain of Cosmos: no message is of both."""
+    """Yield the effects of a Tron or Cosmos transaction. No message is valid as both."""
     try:
         yield from list(tron(message, old))
     except Unclear:
@@ -1219,7 +1331,7 @@ def tron_addresses(text: str) -> str:
 
 
 def on_tron(effect: Any) -> Effect:
-    """With addresses as they are written there."""
+    """Return the effect with all addresses in Tron's format."""
     changes = dict[str, Any]()
     for name, value in vars(effect).items():
         if name == "asset":
@@ -1239,8 +1351,9 @@ TEST_BTC = Asset("Bitcoin's test networks", symbol="test BTC", decimals=8)
 MOST_SATOSHIS = 21 * 10**14
 Form = tuple[Sequence[int], Any, Any]
 LOCK = ((0,), (4,), 2)
-# Type of a field -> how long the rest of its key may be, how long its value (None: any), and the one version
-# of PSBTs that has it (None: both). With "!" it has to be there in version 2.
+# These tables map a PSBT field type to the allowed lengths of its key data, the allowed lengths of its value
+# (None for any), and the only PSBT version that has the field (None for both). A type with "!" is required in
+# version 2.
 COMMON_FIELDS: Mapping[str, Form] = {
     "00": ((0,), None, 0),
     "01": ((78,), None, None),
@@ -1285,7 +1398,7 @@ def from_little(data: bytes) -> int:
 
 
 class Coded(Packed):
-    """As Bitcoin writes sizes: CompactSize, and only the shortest form."""
+    """A byte reader for Bitcoin's formats. Sizes are CompactSize, in the shortest form only."""
 
     def size(self) -> int:
         first = self.take(1)[0]
@@ -1299,7 +1412,7 @@ class Coded(Packed):
 
 
 def coded(data: bytes) -> bytes:
-    """With its CompactSize."""
+    """Return `data` prefixed with its length as a CompactSize."""
     return compact(len(data)) + data
 
 
@@ -1312,7 +1425,7 @@ def compact(size: int) -> bytes:
 
 @dataclass(frozen=True)
 class Output:
-    """What a script may spend, in satoshis."""
+    """A transaction output: an `amount` in satoshis and the `script` that locks it."""
 
     amount: int
     script: bytes
@@ -1327,7 +1440,7 @@ class Output:
 
 @dataclass(frozen=True)
 class Input:
-    """spends: id and number of an output, as they are hashed."""
+    """A transaction input. `spends` is its outpoint: the transaction id and output index, as serialized."""
 
     spends: bytes
     sequence: int = 2**32 - 1
@@ -1336,7 +1449,7 @@ class Input:
 
 @dataclass(frozen=True)
 class Coins:
-    """A transaction of Bitcoin, without what stands apart in it (BIP 141)."""
+    """A Bitcoin transaction without its witnesses (BIP 141)."""
 
     version: int
     inputs: Sequence[Input]
@@ -1345,19 +1458,19 @@ class Coins:
 
     @classmethod
     def read(cls, data: bytes, *, signed: bool = True) -> Coins:
-        """signed: it may have witnesses (BIP 144)."""
+        """Parse a transaction. With `signed`, it may contain witnesses (BIP 144), which are discarded."""
         rest = Coded(data)
         version = rest.number()
-        apart = signed and data[4:6] == b"\0\1"
-        if apart:
+        has_witnesses = signed and data[4:6] == b"\0\1"
+        if has_witnesses:
             rest.take(2)
         inputs = []
         for _ in range(rest.size()):
             spends, script = rest.take(36), rest.sized()
             inputs.append(Input(spends, rest.number(), script))
         outputs = [Output.take(rest) for _ in range(rest.size())]
-        # One without any would have been written without the mark.
-        expect(not apart or sum([len(witness(rest)) for _ in inputs]) > 0)
+        # A transaction without any witness must be serialized without the marker.
+        expect(not has_witnesses or sum([len(witness(rest)) for _ in inputs]) > 0)
         lock_time = rest.number()
         rest.end()
         return cls(version, inputs, outputs, lock_time)
@@ -1384,30 +1497,35 @@ def once(parts: Sequence[bytes]) -> bytes:
 Fields = Mapping[bytes, bytes]
 
 
-def part(rest: Coded, known: Mapping[str, Any], version: int | None = None) -> dict[bytes, bytes]:
-    """The fields up to an empty key. Types that are not known here may hold anything."""
+def part(rest: Coded, formats: Mapping[str, Any], version: int | None = None) -> dict[bytes, bytes]:
+    """Read one PSBT key-value map, up to the empty key, and validate the field types in `formats`.
+
+    Fields of unknown types may hold anything. `version` is None for the global map, which declares it.
+    """
     fields: dict[bytes, bytes] = {}
     while key := rest.sized():
         expect(key not in fields)
         fields[key] = rest.sized()
     if version is None:
-        # One that is not known here has to do without the fields of either.
+        # An unknown version may use none of the fields that are specific to version 0 or 2.
         version = from_little(fields.get(b"\xfb", b""))
-    forms = {bytes.fromhex(each.rstrip("!")): form for each, form in known.items()}
+    forms = {bytes.fromhex(field_type.rstrip("!")): form for field_type, form in formats.items()}
     for key, value in fields.items():
         if form := forms.get(key[:1]):
             keys, values, only = form
             fits = len(key) - 1 in keys and (values is None or len(value) in values)
             expect(fits and only in (None, version))
-    for each in known:
-        expect(not each.endswith("!") or version == 0 or bytes.fromhex(each[:-1]) in fields)
+    for field_type in formats:
+        expect(not field_type.endswith("!") or version == 0 or bytes.fromhex(field_type[:-1]) in fields)
     return fields
 
 
 def said_paths(fields: Fields, plain: int, taproot: int) -> set[tuple[int, ...]]:
-    """Where the keys are, behind the fingerprint of one that may be any; and for taproot behind the hashes of
-    scripts."""
-    found = set()
+    """Return the BIP 32 paths that a PSBT map claims in the field types `plain` and `taproot`.
+
+    The fingerprint before each path, and the leaf hashes before a Taproot path, are ignored.
+    """
+    paths = set()
     for key, value in fields.items():
         if key[0] == taproot:
             rest = Coded(value)
@@ -1415,16 +1533,16 @@ def said_paths(fields: Fields, plain: int, taproot: int) -> set[tuple[int, ...]]
             value = rest.data
         if key[0] in (plain, taproot):
             expect(len(value) >= 4 and len(value) % 4 == 0)
-            found.add(tuple(from_little(value[at : at + 4]) for at in range(4, len(value), 4)))
-    return found
+            paths.add(tuple(from_little(value[at : at + 4]) for at in range(4, len(value), 4)))
+    return paths
 
 
 def unsigned(common: Fields, inputs: Sequence[Fields], outputs: Sequence[Fields]) -> Coins:
-    """The transaction of version 2, which has it in pieces."""
+    """Assemble the unsigned transaction of a version 2 PSBT from its global, input and output fields."""
     lock_time = from_little(common.get(b"\3", b""))
     bound = [each for each in inputs if b"\x11" in each or b"\x12" in each]
     if bound:
-        # BIP 370: the latest, by height where that suits all.
+        # BIP 370 takes the latest lock time, and prefers a block height if all inputs allow one.
         kinds = [kind for kind in (b"\x12", b"\x11") if all(kind in each for each in bound)]
         expect(bool(kinds))
         lock_time = max(from_little(each[kinds[0]]) for each in bound)
@@ -1440,7 +1558,7 @@ def unsigned(common: Fields, inputs: Sequence[Fields], outputs: Sequence[Fields]
 
 
 def read_psbt(data: bytes) -> tuple[Coins, list[dict[bytes, bytes]], list[dict[bytes, bytes]]]:
-    """What it is about, and the fields of each input and output. Raises Unclear."""
+    """Parse a PSBT into its transaction, its input maps and its output maps. Raises `Unclear`."""
     rest = Coded(data)
     expect(rest.take(5) == b"psbt\xff")
     common = part(rest, COMMON_FIELDS)
@@ -1465,7 +1583,7 @@ def read_psbt(data: bytes) -> tuple[Coins, list[dict[bytes, bytes]], list[dict[b
         for key, read in ((b"\1", Output.take), (b"\x08", witness)):
             if key in fields:
                 whole(read, fields[key])
-        # BIP 65: what is below is the height of a block.
+        # A lock time below 500,000,000 is a block height (BIP 65).
         expect(from_little(fields.get(b"\x11", b"\xff" * 4)) >= 500_000_000)
         expect(0 < from_little(fields.get(b"\x12", b"\1")) < 500_000_000)
     for fields in outputs:
@@ -1474,19 +1592,19 @@ def read_psbt(data: bytes) -> tuple[Coins, list[dict[bytes, bytes]], list[dict[b
 
 
 def whole(read: Callable[[Coded], Any], data: bytes) -> Any:
-    """What fills the data."""
+    """Parse `data` with `read`, which must consume all of it."""
     rest = Coded(data)
-    found = read(rest)
+    value = read(rest)
     rest.end()
-    return found
+    return value
 
 
-# Type of script -> BIP 43's purpose, with which the usual paths of its keys begin.
+# The BIP 43 purpose of each script type, which is the first step of its keys' standard paths.
 PURPOSES = {"p2pkh": 44, "p2sh-p2wpkh": 49, "p2wpkh": 84, "p2tr": 86}
 
 
 def script_of(kind: str, key: bytes) -> bytes:
-    """Of an output that one key spends."""
+    """Return the output script of type `kind` that pays to a single public `key`."""
     if kind == "p2tr":
         return b"\x51\x20" + public.taproot_key(key)
     digest = public.hash160(key)
@@ -1497,7 +1615,7 @@ def script_of(kind: str, key: bytes) -> bytes:
 
 
 def kind_of(script: bytes) -> str:
-    """Of those that one key may spend; "" for others."""
+    """Return the type of a script that a single key may spend, or "" for any other script."""
     for kind, begin, size in (
         ("p2pkh", b"\x76\xa9", 25),
         ("p2sh-p2wpkh", b"\xa9\x14", 23),
@@ -1510,7 +1628,7 @@ def kind_of(script: bytes) -> str:
 
 
 def address_of(script: bytes, test: bool) -> str:
-    """ "" where no address stands for it."""
+    """Return the address of an output script, or "" if it has none. `test` selects the test networks."""
     kind = kind_of(script)
     if kind == "p2pkh" and script[2] == 20 and script[23:] == b"\x88\xac":
         return public.base58check((b"\x6f" if test else b"\0") + script[3:23])
@@ -1523,7 +1641,7 @@ def address_of(script: bytes, test: bool) -> str:
 
 @dataclass(frozen=True)
 class Own:
-    """A key below the root, and the kind of script that it spends."""
+    """A key of the vault, with its path from the root key and the type of script that it spends."""
 
     kind: str
     path: tuple[int, ...]
@@ -1549,7 +1667,7 @@ def change_among(
             account = key.kind, key.path[:-2], len(key.path)
             left[account] = left.get(account, 0) + coin.amount
     networks = {key.on_test for key, _ in inputs if key}
-    found = []
+    change = []
     for key, coin in outputs:
         is_change = False
         if key and key.path[-2:-1] <= (1,) and key.path[-1:] < (1_000_000 if old else 1000,):
@@ -1560,20 +1678,23 @@ def change_among(
                 is_change = key.path[:-2] == (PURPOSES[key.kind], int(key.on_test), 0)
                 if not is_change and left.get(account, -1) >= coin.amount:
                     is_change, left[account] = True, left[account] - coin.amount
-        found.append(key if is_change else None)
-    return found
+        change.append(key if is_change else None)
+    return change
 
 
-def own(script: bytes, said: set[tuple[int, ...]], root: public.ExtendedKey) -> Own | None:
-    """The key below the root that spends the script, if it is where the PSBT says: the script is made again
-    from it."""
+def own(script: bytes, claimed_paths: set[tuple[int, ...]], root: public.ExtendedKey) -> Own | None:
+    """Return the vault's key that spends `script`, or None.
+
+    The key is derived at the path that the PSBT claims, and the script is rebuilt from it for comparison.
+    """
     kind = kind_of(script)
-    if not kind or len(said) != 1:
+    if not kind or len(claimed_paths) != 1:
         return None
-    (path,) = said
+    (path,) = claimed_paths
     if len(path) > 8 or any(step >= public.HARDENED for step in path):
         return None
-    # Programs may begin at the account's key: then that is the first one, on Bitcoin or a test network.
+    # Wallets may give paths relative to the account key. Then try the first account on mainnet and on a test
+    # network.
     begins = [(), (PURPOSES[kind], 0, 0), (PURPOSES[kind], 1, 0)] if len(path) == 2 else [()]
     for full in [begin + path for begin in begins]:
         key = root.descend(full).key
@@ -1584,9 +1705,13 @@ def own(script: bytes, said: set[tuple[int, ...]], root: public.ExtendedKey) -> 
 
 @dataclass(frozen=True)
 class Spend:
-    """A PSBT as the owner of a root key reads it. spent: the outputs that its inputs spend; keys: the root's
-    for them, and `change` for outputs, None for others'; signing: the inputs that are signed; mixed: the
-    root's keys are at both test and main paths."""
+    """A PSBT, decoded from the viewpoint of the vault that owns a root key.
+
+    `spent` lists the outputs that the inputs spend. `keys` has the vault's key for each input, or None for a
+    foreign input. `change` has the vault's key for each output that is change, or None. `signing` lists the
+    indices of the inputs that this request signs. `mixed` means that the vault's keys use both test and
+    mainnet paths.
+    """
 
     coins: Coins
     inputs: Sequence[Fields]
@@ -1598,6 +1723,7 @@ class Spend:
 
     @classmethod
     def read(cls, data: bytes, root: public.ExtendedKey, scheme: str, old: bool = False) -> Spend:
+        """Parse and validate a PSBT to sign with `scheme` under the key `root`. Raises `Unclear`."""
         coins, inputs, outputs = read_psbt(data)
         expect(len({each.spends for each in coins.inputs}) == len(coins.inputs))
         spent = [spent_output(coins.inputs[at].spends, each, scheme) for at, each in enumerate(inputs)]
@@ -1614,14 +1740,17 @@ class Spend:
             at for at, each in enumerate(keys) if each and (each.kind == "p2tr") == (scheme == "bip340")
         ]
         expect(0 < len(signing) <= 64)
-        # SIGHASH_ALL, or taproot's DEFAULT: all others let somebody change the payment.
+        # Only SIGHASH_ALL and Taproot's DEFAULT are accepted, because all other types let someone change the
+        # payment.
         expect(all(from_little(inputs[at].get(b"\3", b"")) in (0, 1) for at in signing))
         return cls(coins, inputs, spent, keys, change, signing, mixed)
 
     def items(self) -> list[dict[str, Any]]:
+        """Return the intent's items for all inputs that this request signs."""
         return [self.item(at, key) for at, key in enumerate(self.keys) if key and at in self.signing]
 
     def item(self, at: int, key: Own) -> dict[str, Any]:
+        """Return the intent's item for input number `at`: its signature hash, key path and tweaks."""
         coins, spending = self.coins, self.coins.inputs[at]
         sequences = [little(each.sequence) for each in coins.inputs]
         outputs = [each.encode() for each in coins.outputs]
@@ -1642,7 +1771,7 @@ class Spend:
             signed = Coins(coins.version, blank, coins.outputs, coins.lock_time)
             digest = twice(signed.encode() + little(1))
         else:
-            # BIP 143.
+            # SegWit version 0 uses the signature hash of BIP 143.
             message = little(coins.version) + twice(b"".join(spends)) + twice(b"".join(sequences))
             message += spending.spends + coded(code) + little(self.spent[at].amount, 8)
             message += little(spending.sequence) + twice(b"".join(outputs))
@@ -1651,12 +1780,12 @@ class Spend:
 
     @property
     def asset(self) -> Asset:
-        """By the paths of the keys (BIP 44), whose second step is 1 on all test networks."""
+        """Return test BTC if the second step of each input key's path is 1 (BIP 44), and BTC otherwise."""
         test = all(each.on_test for each in self.keys if each)
         return TEST_BTC if test else BTC
 
     def effects(self) -> Iterator[Effect]:
-        """The fee last."""
+        """Yield the payments and everything that cannot be decoded, with the fee last."""
         if self.mixed:
             yield Unknown("it mixes test and main paths, so real coins may pass for test coins")
         others = [str(at) for at, key in enumerate(self.keys) if key is None]
@@ -1677,7 +1806,7 @@ class Spend:
         yield Pay(self.asset, fee, NETWORK)
 
     def lines(self) -> Iterator[str]:
-        """All inputs and outputs."""
+        """Yield a line of text for each input and each output."""
         for name, outputs, keys in (
             ("Input", self.spent, self.keys),
             ("Output", self.coins.outputs, self.change),
@@ -1693,8 +1822,8 @@ class Spend:
             yield f"Signed by another request, with another scheme: input {', '.join(left)}"
 
     def id(self, signed: Sequence[public.Signed]) -> str:
-        """Of the transaction, by which explorers find it; "" where that depends on others' signatures."""
-        made = {at: signed[place] for place, at in enumerate(self.signing)}
+        """Return the transaction id, or "" if it depends on signatures that other parties have yet to add."""
+        signatures = {at: signed[place] for place, at in enumerate(self.signing)}
         inputs = []
         for at, each in enumerate(self.coins.inputs):
             kind, key, script = kind_of(self.spent[at].script), self.keys[at], self.inputs[at].get(b"\7")
@@ -1702,15 +1831,15 @@ class Spend:
                 script = b""
             elif key and kind == "p2sh-p2wpkh":
                 script = coded(script_of("p2wpkh", key.key))
-            elif key and at in made:
-                halves = made[at].signature[:32], made[at].signature[32:]
+            elif key and at in signatures:
+                halves = signatures[at].signature[:32], signatures[at].signature[32:]
                 r, s = (int.from_bytes(half, "big") for half in halves)
                 script = coded(public.der(r, s) + b"\1") + coded(key.key)
             if script is None:
                 return ""
             inputs.append(Input(each.spends, each.sequence, script))
-        whole = Coins(self.coins.version, inputs, self.coins.outputs, self.coins.lock_time)
-        return twice(whole.encode())[::-1].hex()
+        signed_transaction = Coins(self.coins.version, inputs, self.coins.outputs, self.coins.lock_time)
+        return twice(signed_transaction.encode())[::-1].hex()
 
     def money(self, output: Output) -> str:
         whole, rest = divmod(output.amount, 10**8)
@@ -1718,28 +1847,31 @@ class Spend:
 
 
 def spent_output(spends: bytes, fields: Fields, scheme: str) -> Output:
-    """What an input spends. A signature of ECDSA says nothing of the other inputs' amounts: two requests with
-    different lies would give a fortune to the miners. So the transaction itself has to be there, which has
-    the id that is signed. Taproot's signatures are for all amounts."""
-    said: Output | None = whole(Output.take, fields[b"\1"]) if b"\1" in fields else None
+    """Return the previous output that an input spends, checked against the PSBT's `fields` for that input.
+
+    An ECDSA signature does not cover the amounts of other inputs, so two requests with different false
+    amounts could give a fortune to the miners. Therefore the PSBT must contain the previous transaction,
+    whose id is signed. A Taproot signature covers all amounts and does not need it.
+    """
+    output: Output | None = whole(Output.take, fields[b"\1"]) if b"\1" in fields else None
     if b"\0" in fields:
-        before, number = Coins.read(fields[b"\0"]), from_little(spends[32:])
-        expect(twice(before.encode()) == spends[:32] and number < len(before.outputs))
-        expect(said in (None, before.outputs[number]))
-        said = before.outputs[number]
-    elif scheme != "bip340" or said is None:
+        previous, number = Coins.read(fields[b"\0"]), from_little(spends[32:])
+        expect(twice(previous.encode()) == spends[:32] and number < len(previous.outputs))
+        expect(output in (None, previous.outputs[number]))
+        output = previous.outputs[number]
+    elif scheme != "bip340" or output is None:
         raise Unclear
     redeem, program = fields.get(b"\4"), fields.get(b"\5")
     hashed = None if redeem is None else b"\xa9\x14" + public.hash160(redeem) + b"\x87"
-    expect(hashed in (None, said.script))
-    inner = said.script if redeem is None else redeem
+    expect(hashed in (None, output.script))
+    inner = output.script if redeem is None else redeem
     expect(program is None or inner == b"\0\x20" + hashlib.sha256(program).digest())
-    return said
+    return output
 
 
 # --- Messages of any kind -----------------------------------------------------------------------------------
 
-# Behind the byte 0x19 (EIP-191), by chains of Ethereum's kind.
+# The prefix of signed messages on EVM chains, which begins with the byte 0x19 (EIP-191).
 SIGNED_TEXT = re.compile(rb"\x19[ -~]+ Signed Message:\n")
 ETHEREUM_TEXT = b"\x19Ethereum Signed Message:\n"
 READERS: Mapping[tuple[str, str], Callable[[bytes, bool], Iterator[Effect]]] = {
@@ -1748,34 +1880,37 @@ READERS: Mapping[tuple[str, str], Callable[[bytes, bool], Iterator[Effect]]] = {
     ("ed25519", "none"): solana,
     ("ed25519-cobo", "none"): solana,
 }
-# Characters that count as visible and show nothing.
+# These characters count as printable but display nothing.
 BLANK = re.compile("[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u2800\u3164\uffa0\U000e0100-\U000e01ef]")
 
 
 def read(scheme: str, hash: str, message: bytes, old: bool = False) -> list[Effect]:
-    """All that a signature over the message does; scheme, hash: as in a Sign request."""
-    words = text_of(message, hash)
-    texts: list[Effect] = [] if words is None else [Text(words)]
+    """Return all effects of a signature over `message`, given the Sign request's `scheme` and `hash`."""
+    text = text_of(message, hash)
+    texts: list[Effect] = [] if text is None else [Text(text)]
     if why := hidden(message, hash):
         return [Unknown(why), *texts]
     reader = READERS.get((scheme, hash))
     try:
-        found = list(reader(message, old)) if reader else []
+        effects = list(reader(message, old)) if reader else []
     except Unclear:
-        found = []
-    if not found and words is not None and is_amino(words) and not old:
+        effects = []
+    if not effects and text is not None and is_amino(text) and not old:
         try:
-            return list(amino(words))
+            return list(amino(text))
         except Unclear:
             return [Unknown("a Cosmos transaction in amino JSON that is not a plain payment"), *texts]
     nothing = f"{len(message)} bytes that are no text, and no transaction that is known here"
-    return found or texts or [Unknown(nothing)]
+    return effects or texts or [Unknown(nothing)]
 
 
 @dataclass(frozen=True)
 class Reading:
-    """Of a message, or of a payload that stands for some. items: what is signed for it, as an intent has
-    them; lines: what is in it, for people; spend: of a PSBT."""
+    """A decoded message or payload.
+
+    `items` are the intent's items that are signed for it. `lines` lists its content for display. `spend` is
+    set for a PSBT.
+    """
 
     items: Sequence[Mapping[str, Any]]
     effects: Sequence[Effect]
@@ -1783,7 +1918,7 @@ class Reading:
     spend: Spend | None = None
 
 
-# Payload -> the schemes that its chain takes, and the hash that it applies; "" for any.
+# For each payload type, the schemes that its chain accepts and the hash that it applies ("" for any).
 PAYLOADS = {
     "evm": (("ecdsa",), "keccak256"),
     "evm-typed": (("ecdsa",), "keccak256"),
@@ -1791,50 +1926,61 @@ PAYLOADS = {
     "solana": (("ed25519", "ed25519-cobo"), "none"),
     "raw": (("ecdsa", "bip340", "ed25519", "ed25519-cobo"), ""),
 }
-# Where what is signed is a digest of what matters: else a request has no payloads.
+# The signed items of these payload types are only digests of their content. An intent has `payloads` only if
+# it contains one of these types.
 HIDING = ("evm-typed", "psbt")
 
 
 def readings(intent: Mapping[str, Any], old: bool = False) -> list[Reading]:
-    """All that a Sign request signs, in order. Raises Fault where that is not what its payloads stand for."""
+    """Decode everything that a Sign intent signs, in order.
+
+    Raises `Fault` if the intent's items are not the ones that follow from its payloads.
+    """
     sign = intent["sign"]
     payloads = sign.get("payloads")
     if payloads is None:
         return [plain(sign, item["message"], item, old) for item in sign["items"]]
-    found = []
+    decoded = []
     for position, payload in enumerate(payloads):
-        what, kind = f"intent.sign.payloads[{position}]", payload["as"]
+        field_path, kind = f"intent.sign.payloads[{position}]", payload["as"]
         schemes, hash = PAYLOADS[kind]
         fits = sign["scheme"] in schemes and hash in ("", sign["hash"])
-        public.require(fits, what, f"is signed by another scheme or hash than {kind}")
+        public.require(fits, field_path, f"is signed by another scheme or hash than {kind}")
         item = {"message": payload["data"], "path": payload["path"], "tweaks": []}
         data = bytes.fromhex(payload["data"])
         try:
             if kind not in HIDING:
                 if kind != "raw":
                     list(READERS[sign["scheme"], sign["hash"]](data, old))
-                found.append(plain(sign, payload["data"], item, old))
+                decoded.append(plain(sign, payload["data"], item, old))
                 continue
-            found.append(
+            decoded.append(
                 payment(intent, data, old) if kind == "psbt" else typed_message(intent, data, item, old)
             )
         except Unclear:
-            raise public.Fault(what, f"is no {kind} that can be read") from None
-        own_path = kind != "psbt" or not payload["path"]
-        public.require(own_path, what, "has a path of its own, and says itself where its keys are")
+            raise public.Fault(field_path, f"is no {kind} that can be read") from None
+        has_valid_path = kind != "psbt" or not payload["path"]
+        public.require(
+            has_valid_path, field_path, "has a path of its own, and says itself where its keys are"
+        )
     hiding = any(payload["as"] in HIDING for payload in payloads)
     public.require(hiding, "intent.sign.payloads", "are there though its items show everything")
-    signed = [item for each in found for item in each.items]
+    signed = [item for each in decoded for item in each.items]
     public.require(signed == sign["items"], "intent.sign.items", "are not what its payloads stand for")
-    return found
+    return decoded
 
 
 def typed_message(
     intent: Mapping[str, Any], data: bytes, item: Mapping[str, Any], old: bool = False
 ) -> Reading:
-    read, key = typed(data), root_of(intent).descend(item["path"]).key
+    """Decode an EIP-712 payload that is signed with the key at the path of `item`."""
+    typed_data, key = typed(data), root_of(intent).descend(item["path"]).key
     signer = public.ethereum_address(public.ethereum_account(key))
-    return Reading([{**item, "message": read.signed.hex()}], list(authorized(read, signer, old)), read.lines)
+    return Reading(
+        [{**item, "message": typed_data.signed.hex()}],
+        list(authorized(typed_data, signer, old)),
+        typed_data.lines,
+    )
 
 
 def root_of(intent: Mapping[str, Any]) -> public.ExtendedKey:
@@ -1843,19 +1989,23 @@ def root_of(intent: Mapping[str, Any]) -> public.ExtendedKey:
 
 
 def payment(intent: Mapping[str, Any], data: bytes, old: bool = False) -> Reading:
-    """Of bitcoins."""
+    """Decode a PSBT payload."""
     spend = Spend.read(data, root_of(intent), intent["sign"]["scheme"], old)
     return Reading(spend.items(), list(spend.effects()), list(spend.lines()), spend)
 
 
 def plain(sign: Mapping[str, Any], message: str, item: Mapping[str, Any], old: bool = False) -> Reading:
+    """Decode a hex `message` that is itself the signed item."""
     effects = read(sign["scheme"], sign["hash"], bytes.fromhex(message), old)
     lines = [line for each in effects if isinstance(each, Text) for line in each.text.split("\n")]
     return Reading([item], effects, lines)
 
 
 def text_of(message: bytes, hash: str) -> str | None:
-    """A text for people: visible characters, spaces and line breaks."""
+    """Return the message as text if it has only visible characters, spaces and line breaks, or else None.
+
+    The EIP-191 prefix of an Ethereum personal message is removed first.
+    """
     if hash == "keccak256" and message.startswith(ETHEREUM_TEXT):
         behind = message[len(ETHEREUM_TEXT) :]
         for digits in range(1, 7):
@@ -1871,7 +2021,7 @@ def text_of(message: bytes, hash: str) -> str | None:
 
 
 def hidden(message: bytes, hash: str) -> str:
-    """What the message is, if it only stands for something that is not in it; else ""."""
+    """Return a description if the message only refers to data that it does not contain, or else ""."""
     size, text = len(message), SIGNED_TEXT.match(message)
     if size == 32 and not text:
         return "32 bytes, as a digest has"
@@ -1885,8 +2035,8 @@ def hidden(message: bytes, hash: str) -> str:
         if message[:1] == b"\5" and message[1:2] >= b"\xc0":
             return "an authorization that hands an account to a contract (EIP-7702)"
     if hash == "sha256d" and size > 156 and message[-2:] == b"\0\0":
-        # BIP 143: version, hashes of inputs and sequences, input; its script; amount, sequence, hash of the
-        # outputs, lock time, type.
+        # A BIP 143 preimage has the version, the hashes of inputs and sequences, the outpoint, the script,
+        # the amount, the sequence, the hash of the outputs, the lock time and the sighash type.
         digits, extra = (message[105:107], 3) if message[104] == 0xFD else (message[104:105], 1)
         if size == 104 + extra + int.from_bytes(digits, "little") + 52:
             return "a Bitcoin payment with its outputs as a digest (BIP 143)"
@@ -1907,22 +2057,28 @@ what the site calls somebody. Whether a transaction was sent and has arrived, it
 
 
 class Names:
-    """What the site calls people and things, by their ids: nobody has signed that."""
+    """The coordinator's display names for members and objects, by id. These names are not signed."""
 
-    def __init__(self, given: Any) -> None:
-        self.given = given if isinstance(given, dict) else {}
+    def __init__(self, names: Any) -> None:
+        self.given = names if isinstance(names, dict) else {}
 
     def __call__(self, identifier: str) -> str:
+        """Return the quoted display name followed by the id, or only the id if there is no name."""
         name = self.given.get(identifier)
         if not isinstance(name, str) or not name:
             return identifier
-        # It must not look like more than a name.
+        # Remove quotes and line breaks, so that a name cannot imitate other parts of the receipt.
         plain = " ".join(name.replace('"', "'").split())
         return f'"{plain}" ({identifier})'
 
 
-def receipt(checked: public.Checked, found: Sequence[Reading], signed: Sequence[public.Signed]) -> list[str]:
-    """For people who know no cryptography. found: what was signed; signed: for each item of it."""
+def receipt(
+    checked: public.Checked, payloads: Sequence[Reading], signed: Sequence[public.Signed]
+) -> list[str]:
+    """Return the lines of a receipt for readers who know no cryptography.
+
+    `payloads` are the decoded payloads, and `signed` has one signature for each of their items.
+    """
     intent, policy, manifest = checked.intent, checked.policy, checked.manifest
     requester, named = intent["requester"], Names(checked.document.get("names"))
     lines = [
@@ -1932,16 +2088,18 @@ def receipt(checked: public.Checked, found: Sequence[Reading], signed: Sequence[
         "WHAT WAS SIGNED",
     ]
     rest = iter(signed)
-    for position, each in enumerate(found):
+    for position, each in enumerate(payloads):
         lines += [""] * (position > 0)
         lines += [f"  {say(effect, Book.of(policy))}" for effect in each.effects]
         lines += [f"  | {line}" for line in each.lines]
-        mine = [next(rest) for _ in each.items]
+        signatures = [next(rest) for _ in each.items]
         if each.spend:
-            found_as = each.spend.id(mine)
-            lines.append(f"  Transaction {found_as}" if found_as else "  Others have to sign it too")
+            transaction_id = each.spend.id(signatures)
+            lines.append(
+                f"  Transaction {transaction_id}" if transaction_id else "  Others have to sign it too"
+            )
         else:
-            lines += [f"  {line}" for made in mine for line in origin(intent["sign"], made)]
+            lines += [f"  {line}" for signature in signatures for line in origin(intent["sign"], signature)]
 
     approving = [node_id for node_id in intent["eligible"] if checked.decisions.get(node_id) == "approve"]
     number = f"{len(approving)} of {len(intent['eligible'])} holders, and {checked.needed} were needed"
@@ -1973,7 +2131,7 @@ def amounts(above: Mapping[str, str]) -> str:
 
 
 def votes(checked: public.Checked, node_id: str) -> Iterator[str]:
-    """When and by what a holder approved."""
+    """Yield a line for each approval by a holder, which says when and with which credential it was given."""
     (card,) = (each["card"] for each in checked.manifest["holders"] if each["card"]["node_id"] == node_id)
     passkeys = {each["id"]: each for each in card["credentials"]}
     for each in checked.document["approvals"]:
@@ -1986,7 +2144,7 @@ def votes(checked: public.Checked, node_id: str) -> Iterator[str]:
 
 
 def origin(sign: Mapping[str, Any], signed: public.Signed) -> list[str]:
-    """The account, and by what its chain's explorers find the transaction; else the key."""
+    """Return lines with the transaction id and its sender, or with the signing key if there is no id."""
     reader = READERS.get((sign["scheme"], sign["hash"]))
     with suppress(Unclear):
         if reader is ethereum:
@@ -1997,7 +2155,7 @@ def origin(sign: Mapping[str, Any], signed: public.Signed) -> list[str]:
             return [f"Transaction {hashlib.sha256(signed.message).hexdigest()}"]
         if reader is solana:
             list(solana(signed.message))
-            # Else it is called by another signature, which stands first.
+            # With several signers, the transaction id is the first signature, which may be someone else's.
             if signed.message[:1] == b"\1" or signed.message[:2] in (b"\x80\1", b"\x81\1"):
                 return [
                     f"Transaction {public.base58(signed.signature)}",
@@ -2007,13 +2165,13 @@ def origin(sign: Mapping[str, Any], signed: public.Signed) -> list[str]:
 
 
 def ethereum_id(signed: public.Signed) -> str:
-    """The hash of the signed transaction, in which the signature stands behind all else."""
+    """Return the hash of the signed EVM transaction, in hex. The signature follows all other fields."""
     kind = signed.message[:1] if signed.message[:1] < b"\x80" else b""
     list(ethereum(signed.message))
     fields = unpack(signed.message[len(kind) :])[0][1]
     v = int(signed.odd)
     if not kind:
-        # EIP-155: chain and two empty places make way for a number that has both.
+        # In EIP-155, the signature replaces the chain id and two empty fields, and v includes the chain id.
         items = unpack(fields)
         chain = int.from_bytes(items[6][1], "big") if len(items) > 6 else None
         fields = fields if chain is None else fields[: -2 - len(packed_number(chain))]
@@ -2024,13 +2182,13 @@ def ethereum_id(signed: public.Signed) -> str:
 
 
 def packed_number(number: int) -> bytes:
-    """As an RLP item."""
+    """Encode a number as an RLP item."""
     digits = number.to_bytes((number.bit_length() + 7) // 8, "big")
     return digits if len(digits) == 1 and number < 0x80 else head(0x80, len(digits)) + digits
 
 
 def head(kind: int, size: int) -> bytes:
-    """Of an RLP item that is more than its own byte."""
+    """Return the RLP length prefix. `kind` is 0x80 for a byte string and 0xC0 for a list."""
     if size <= 55:
         return bytes([kind + size])
     digits = size.to_bytes((size.bit_length() + 7) // 8, "big")
@@ -2038,7 +2196,7 @@ def head(kind: int, size: int) -> bytes:
 
 
 def moment(milliseconds: int) -> str:
-    """In UTC, to the second."""
+    """Format a Unix time in milliseconds as UTC, to the second."""
     try:
         return time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(milliseconds // 1000))
     except (ValueError, OverflowError, OSError):

@@ -1,19 +1,22 @@
 #!/usr/bin/env python3
-"""Give back a vault's private keys from the backups of enough of its holders, when nothing else is left.
+"""Recover a vault's private keys from the backups of enough of its holders, when nothing else is left.
 
-Needs this file, quorate_verify.py beside it and Python 3.9 or newer: no package, no network, no node.
+The program needs only this file, quorate_verify.py beside it, and Python 3.9 or newer. It needs no package,
+network or signer node.
 
-    python3 quorate_recover.py verify alice.quorate bob.quorate         would it work? Shows nothing secret
+    python3 quorate_recover.py verify alice.quorate bob.quorate         tests the recovery, prints no secret
     python3 quorate_recover.py reveal alice.quorate bob.quorate         prints the private keys
     python3 quorate_recover.py reveal alice.quorate bob.quorate --path m/0/7 --path m/0/8
 
-It asks for the password of each file. `verify` does all that `reveal` does except printing, and ends with 0
-only if every file is good and they are enough. Use `reveal` on a machine that is offline and stays so: who
-sees what it prints owns all that these keys hold. docs/recovery.md says what to do with it.
+The program asks for the password of each file. `verify` does everything that `reveal` does except printing
+the keys. It exits with status 0 only if every file is valid and there are enough of them. Run `reveal` only
+on a machine that is offline and stays offline: anyone who sees its output controls all funds of these keys.
+docs/recovery.md explains what to do with the keys.
 
-A backup is three lines: the hash of the rest; whose shares of which sets it holds, for everybody to read; and
-the shares, under the password (scrypt, XChaCha20-Poly1305). The arithmetic is that of quorate_verify.py,
-written to be read. It is not constant-time, which does no harm on a machine that nobody else uses.
+A backup file has three lines: the hash of the other two, a public header that lists its shares and their
+share sets, and the shares, encrypted with the password (scrypt, XChaCha20-Poly1305). The arithmetic comes
+from quorate_verify.py and is written to be readable. It is not constant-time, which is harmless on a machine
+that nobody else uses.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ from getpass import GetPassWarning, getpass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
-# `public`: all that can be computed without a secret.
+# The verifier is imported as `public`, because it has everything that can be computed without a secret.
 if TYPE_CHECKING or __package__:
     from verifier import quorate_verify as public
 else:
@@ -43,7 +46,7 @@ else:
 Fault = public.Fault
 require = public.require
 FIRST_WORD = b"quorate-backup/1"
-# Of secret scalars: SEC 1, RFC 8032.
+# The byte order of secret scalars (SEC 1, RFC 8032).
 BYTE_ORDER: Mapping[str, Literal["big", "little"]] = {"secp256k1": "big", "ed25519": "little"}
 
 
@@ -55,15 +58,17 @@ DIAGONALS = ((0, 5, 10, 15), (1, 6, 11, 12), (2, 7, 8, 13), (3, 4, 9, 14))
 
 
 def words(data: bytes) -> list[int]:
+    """Split `data` into little-endian 32-bit words."""
     return [int.from_bytes(data[at : at + 4], "little") for at in range(0, len(data), 4)]
 
 
 def unwords(numbers: Sequence[int]) -> bytes:
+    """Serialize `numbers` as little-endian 32-bit words."""
     return b"".join((number & 0xFFFFFFFF).to_bytes(4, "little") for number in numbers)
 
 
 def twenty_rounds(state: Sequence[int]) -> list[int]:
-    """RFC 8439, 2.3, without the addition at its end."""
+    """Run the 20 rounds of the ChaCha20 block function, without its final addition (RFC 8439, 2.3)."""
     x, mask = list(state), 0xFFFFFFFF
     for _ in range(10):
         for a, b, c, d in COLUMNS + DIAGONALS:
@@ -75,7 +80,7 @@ def twenty_rounds(state: Sequence[int]) -> list[int]:
 
 
 def chacha20(key: bytes, nonce: bytes, data: bytes, counter: int) -> bytes:
-    """RFC 8439, 2.4; key: 32 bytes, nonce: 12."""
+    """Encrypt or decrypt `data` with a 32-byte `key` and a 12-byte `nonce` (RFC 8439, 2.4)."""
     blocks = []
     for at in range(0, len(data), 64):
         state = [*CONSTANTS, *words(key), counter + at // 64, *words(nonce)]
@@ -85,7 +90,7 @@ def chacha20(key: bytes, nonce: bytes, data: bytes, counter: int) -> bytes:
 
 
 def poly1305(key: bytes, message: bytes) -> bytes:
-    """RFC 8439, 2.5."""
+    """Return the Poly1305 tag of `message` under a one-time `key` (RFC 8439, 2.5)."""
     factor = int.from_bytes(key[:16], "little") & 0x0FFFFFFC0FFFFFFC0FFFFFFC0FFFFFFF
     total = 0
     for at in range(0, len(message), 16):
@@ -95,7 +100,10 @@ def poly1305(key: bytes, message: bytes) -> bytes:
 
 
 def decrypt(key: bytes, sealed: bytes, additional: bytes) -> bytes | None:
-    """sealed: 24 bytes of nonce, ciphertext, 16 bytes of tag. None if it does not authenticate."""
+    """Decrypt with XChaCha20-Poly1305, or return None if authentication fails.
+
+    `sealed` consists of a 24-byte nonce, the ciphertext and a 16-byte tag.
+    """
     nonce, ciphertext, tag = sealed[:24], sealed[24:-16], sealed[-16:]
     rounds = twenty_rounds([*CONSTANTS, *words(key), *words(nonce[:16])])
     subkey, short = unwords(rounds[:4] + rounds[12:]), bytes(4) + nonce[16:]
@@ -111,7 +119,7 @@ def decrypt(key: bytes, sealed: bytes, additional: bytes) -> bytes | None:
 
 @dataclass(frozen=True)
 class Share:
-    """A share that a file says it holds. set_id: hash of the set's certificate, in hex."""
+    """A key share as a backup's header lists it. `set_id` is the share set's certificate hash, in hex."""
 
     set_id: str
     vault_id: str
@@ -140,7 +148,10 @@ SETS = public.list_of(
 
 @dataclass(frozen=True)
 class Backup:
-    """A file that is whole, but not opened. line: what it says openly, with what the key is derived from."""
+    """A backup file that has passed its integrity check but is not decrypted yet.
+
+    `line` is the public header, which includes the parameters of the key derivation.
+    """
 
     name: str
     shares: Sequence[Share]
@@ -150,7 +161,7 @@ class Backup:
     sealed: bytes = field(repr=False)
 
     def open(self, password: str) -> Any:
-        """The contents. Raises Fault."""
+        """Decrypt the backup with `password` and return its parsed contents. Raises `Fault`."""
         memory = 1024 << self.cost
         for form in password_forms(password):
             key = hashlib.scrypt(
@@ -163,9 +174,10 @@ class Backup:
 
 
 def password_forms(text: str) -> Sequence[str]:
-    """What a node makes of a password (RFC 8265, OpaqueString), then what 0.1.0 made of it or of its file.
+    """Return the forms of a password to try, in order. Raises `Fault` if it is not valid UTF-8.
 
-    Raises Fault.
+    The first form is normalized as a node does it (RFC 8265, OpaqueString). The others are what release 0.1.0
+    may have made of the typed password or of a password file.
     """
     lone = any("\ud800" <= character <= "\udfff" for character in text)
     require(not lone, "the password", "has characters that are not UTF-8: set the terminal to it")
@@ -179,34 +191,38 @@ def password_forms(text: str) -> Sequence[str]:
 
 
 def read_backup(name: str, data: bytes) -> Backup:
-    """Raises Fault for what is no backup, or not what a node wrote."""
-    # Editors and mail programs change line ends, and break the long third line.
+    """Parse a backup file and check its hash. Raises `Fault` if it is damaged or is not a backup."""
+    # Editors and e-mail programs change line endings and wrap the long third line.
     first, line, *parts = *public.read_lines(data, name), b"", b""
     sealed = b"".join(parts)
-    word, _, digest = first.partition(b" ")
-    require(word == FIRST_WORD, name, "is no backup of a node, or its first line is damaged")
-    whole = digest == hashlib.sha256(line + b"\n" + sealed + b"\n").hexdigest().encode()
-    require(whole, name, "is damaged: it is not what the node wrote. Take another copy")
+    magic, _, digest = first.partition(b" ")
+    require(magic == FIRST_WORD, name, "is no backup of a node, or its first line is damaged")
+    is_intact = digest == hashlib.sha256(line + b"\n" + sealed + b"\n").hexdigest().encode()
+    require(is_intact, name, "is damaged: it is not what the node wrote. Take another copy")
     try:
-        label = public.parse_json(line.decode(), name)
-        require(label["v"] == 1 and 0 < label["cost"] <= 20, name, "is of a newer version")
-        SETS(label["sets"], name)
-        shares = [Share(set_id=each.pop("certificate_hash"), **each) for each in label["sets"]]
-        salt = bytes.fromhex(label["salt"])
-        return Backup(name, shares, line, salt, label["cost"], base64.b64decode(sealed))
+        header = public.parse_json(line.decode(), name)
+        require(header["v"] == 1 and 0 < header["cost"] <= 20, name, "is of a newer version")
+        SETS(header["sets"], name)
+        shares = [Share(set_id=each.pop("certificate_hash"), **each) for each in header["sets"]]
+        salt = bytes.fromhex(header["salt"])
+        return Backup(name, shares, line, salt, header["cost"], base64.b64decode(sealed))
     except (AttributeError, KeyError, TypeError, ValueError):
         raise Fault(name, "is no backup that this program can read") from None
 
 
 @dataclass(frozen=True)
 class Quorum:
-    """Files that hold shares of one set, by the index of their share."""
+    """The backup files that hold shares of one share set, by share index.
+
+    `of` is any one of these shares and describes the set.
+    """
 
     of: Share
     files: dict[int, Backup]
 
     @property
     def missing(self) -> int:
+        """Return how many more shares are needed to reach the threshold."""
         return max(0, self.of.threshold - len(self.files))
 
     def __str__(self) -> str:
@@ -215,28 +231,33 @@ class Quorum:
 
 
 def quorums(backups: Sequence[Backup]) -> tuple[list[Quorum], list[Fault]]:
-    """The set to use for each vault whose keys these files give, or else the one that lacks least.
+    """Choose the share sets to recover from, and return them with a fault for each unused file.
 
-    Also what is wrong with each file that does not help with them. Raises Fault where no file has a share.
+    One set is chosen for each vault that has enough shares in these files. If no vault has enough, the result
+    is the set that lacks the fewest. Raises `Fault` if no file holds a share.
     """
     sets: dict[str, Quorum] = {}
     for backup in backups:
         for share in backup.shares:
             sets.setdefault(share.set_id, Quorum(share, {})).files.setdefault(share.index, backup)
     require(bool(sets), "backups", "hold no share of any key")
-    # The first of equals, so that the files decide that were named first.
-    ranked = sorted(sets.values(), key=lambda each: (each.missing, -len(each.files), -each.of.epoch))
+    # The sort is stable, so the files that were named first break a tie.
+    ranked = sorted(
+        sets.values(), key=lambda candidate: (candidate.missing, -len(candidate.files), -candidate.of.epoch)
+    )
     chosen: dict[str, Quorum] = {}
     for quorum in ranked:
         if not quorum.missing:
             chosen.setdefault(quorum.of.vault_id, quorum)
     used = list(chosen.values()) or ranked[:1]
     useful = [backup for quorum in used for backup in quorum.files.values()]
-    return used, [Fault(each.name, useless(each, used)) for each in backups if each not in useful]
+    return used, [
+        Fault(candidate.name, useless(candidate, used)) for candidate in backups if candidate not in useful
+    ]
 
 
 def useless(backup: Backup, used: Sequence[Quorum]) -> str:
-    """Why the file does not help with any of these sets."""
+    """Explain why a backup file contributes to none of the chosen share sets."""
     for quorum in used:
         for share in backup.shares:
             if share.set_id == quorum.of.set_id:
@@ -252,9 +273,9 @@ def useless(backup: Backup, used: Sequence[Quorum]) -> str:
 
 @dataclass(frozen=True)
 class PrivateKey:
-    """A key of the curve and its place in the tree (BIP 32, or docs/protocol.md for Ed25519).
+    """An extended private key with its position in the tree (BIP 32, or docs/protocol.md for Ed25519).
 
-    rule: for its children, as in public.child_tweak.
+    `rule` is the child key derivation rule, as in `public.child_tweak`.
     """
 
     curve: str
@@ -267,7 +288,7 @@ class PrivateKey:
 
     @property
     def extended(self) -> public.ExtendedKey:
-        """Its public half."""
+        """Return the matching extended public key."""
         curve = public.CURVES[self.curve]
         point = curve.encode(curve.multiply(self.secret, curve.base))
         return public.ExtendedKey(
@@ -275,7 +296,7 @@ class PrivateKey:
         )
 
     def child(self, number: int) -> PrivateKey:
-        """The non-hardened child. Raises Fault for the one that BIP 32 skips."""
+        """Derive a non-hardened child. Raises `Fault` for an index that BIP 32 skips."""
         key = self.extended.key
         tweak, chain_code = public.child_tweak(key, self.chain_code, number, self.rule)
         order = public.CURVES[self.curve].order
@@ -291,11 +312,11 @@ class PrivateKey:
         return key
 
     def _for_cobo(self) -> str:
-        """The text "cprv...", of which that vendor's recovery tool makes the same children."""
+        """Return the "cprv..." text, from which Cobo's recovery tool derives the same children."""
         return self.extended.text("02e8da54", b"\0" + self.secret.to_bytes(32, "big"))
 
     def texts(self) -> dict[str, str]:
-        """The key as wallets and other programs take it."""
+        """Return the key in the formats that wallets and other programs import, by label."""
         if self.curve == "ed25519":
             scalar = self.secret.to_bytes(32, "little")
             own = self.extended.text("0488ade4", b"\1" + scalar)
@@ -317,15 +338,15 @@ class PrivateKey:
 
 
 def rebuild(quorum: Quorum, opened: Mapping[str, Any]) -> list[PrivateKey]:
-    """The root private key of each curve. opened: contents by file name.
+    """Reconstruct the root private key of each curve. `opened` has the decrypted contents by file name.
 
-    Raises Fault that names the file whose share is not the certified one.
+    Raises a `Fault` that names the file whose share does not match its certified public share.
     """
     shares = {index: share_in(opened[file.name], quorum, file.name) for index, file in quorum.files.items()}
     first = next(iter(quorum.files.values())).name
-    known = [{**key, "secret_share": ""} for key in next(iter(shares.values()))]
+    public_parts = [{**key, "secret_share": ""} for key in next(iter(shares.values()))]
     keys = []
-    for number, key in enumerate(known):
+    for number, key in enumerate(public_parts):
         curve, order = public.CURVES[key["curve"]], BYTE_ORDER[key["curve"]]
         secrets = {}
         for index, file in quorum.files.items():
@@ -333,8 +354,8 @@ def rebuild(quorum: Quorum, opened: Mapping[str, Any]) -> list[PrivateKey]:
             require(same, file.name, f"says something else of this set than {first}")
             secrets[index] = int.from_bytes(bytes.fromhex(shares[index][number]["secret_share"]), order)
             point = curve.encode(curve.multiply(secrets[index], curve.base))
-            good = point.hex() == key["public_shares"][index - 1]
-            require(good, file.name, f"its {key['curve']} share is not the certified one")
+            is_certified = point.hex() == key["public_shares"][index - 1]
+            require(is_certified, file.name, f"its {key['curve']} share is not the certified one")
         secret = interpolate(secrets, curve.order)
         root = PrivateKey(key["curve"], secret, bytes.fromhex(key["chain_code"]))
         proved = root.extended.key.hex() == key["root_key"].rjust(66, "0")
@@ -344,7 +365,7 @@ def rebuild(quorum: Quorum, opened: Mapping[str, Any]) -> list[PrivateKey]:
 
 
 def share_in(contents: Any, quorum: Quorum, name: str) -> list[dict[str, Any]]:
-    """What a file holds of this set, a part for each curve. Raises Fault."""
+    """Return a decrypted file's share of this share set, with one part for each curve. Raises `Fault`."""
     for saved in contents["shares"]:
         if saved["certificate_hash"] == quorum.of.set_id:
             parts: list[dict[str, Any]] = saved["keys"]
@@ -353,7 +374,7 @@ def share_in(contents: Any, quorum: Quorum, name: str) -> list[dict[str, Any]]:
 
 
 def interpolate(values: Mapping[int, int], order: int) -> int:
-    """The value at 0 of the polynomial with these values (Shamir 1979)."""
+    """Return the value at 0 of the polynomial through `values`, by Lagrange interpolation (Shamir 1979)."""
     total = 0
     for index, value in values.items():
         above = below = 1
@@ -368,7 +389,7 @@ def interpolate(values: Mapping[int, int], order: int) -> int:
 
 
 def read_all(paths: Sequence[Path]) -> tuple[list[Backup], list[Fault]]:
-    """The good files, and what is wrong with the others."""
+    """Read all backup files, and return the valid ones and a fault for each other one."""
     backups, faults = [], []
     for path in paths:
         try:
@@ -381,7 +402,7 @@ def read_all(paths: Sequence[Path]) -> tuple[list[Backup], list[Fault]]:
 
 
 def read_passwords(path: Path, files: int) -> list[str]:
-    """A line for each of so many files. Raises OSError, Fault."""
+    """Read a password file that must have one line for each of `files` backups. Raises `OSError`, `Fault`."""
     text = public.read_text(path.read_bytes(), str(path))
     lines = [line for line in text.splitlines() if line.strip()]
     require(len(lines) == files, str(path), f"has {len(lines)} passwords for {files} files")
@@ -389,7 +410,10 @@ def read_passwords(path: Path, files: int) -> list[str]:
 
 
 def open_with(backup: Backup, passwords: Mapping[str, str]) -> Any:
-    """The contents; without a list of passwords a person is asked until one fits. Raises Fault."""
+    """Decrypt a backup and return its contents. Raises `Fault`.
+
+    If `passwords` is empty, the user is prompted until a password works.
+    """
     if passwords:
         return backup.open(passwords[backup.name])
     while True:
@@ -415,28 +439,28 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("files", type=Path, nargs="+", metavar="FILE", help="what `signer backup make` wrote")
     parser.add_argument("--path", action="append", default=[], help="also show the keys there, as m/0/7")
     parser.add_argument("--passwords", type=Path, help="a file with a line for each FILE, in their order")
-    given = parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
     try:
-        paths = {path: public.parse_path(path) for path in given.path}
-        lines = read_passwords(given.passwords, len(given.files)) if given.passwords else []
+        paths = {path: public.parse_path(path) for path in options.path}
+        lines = read_passwords(options.passwords, len(options.files)) if options.passwords else []
     except (OSError, Fault) as error:
         parser.error(str(error))
     if not hasattr(hashlib, "scrypt"):
         parser.error("this Python has no scrypt, as that of macOS: use one from python.org")
-    # It says so in words too.
+    # getpass prints its own notice that the input may be echoed, so the warning is redundant.
     warnings.simplefilter("ignore", GetPassWarning)
-    passwords = {str(path): line for path, line in zip(given.files, lines)}  # noqa: B905 (3.9 has no strict)
+    passwords = {str(path): line for path, line in zip(options.files, lines)}  # noqa: B905 (3.9 has no strict)
 
-    backups, faults = read_all(given.files)
+    backups, faults = read_all(options.files)
     try:
-        used, useless = quorums(backups)
-        for fault in (*faults, *useless):
+        used, unused = quorums(backups)
+        for fault in (*faults, *unused):
             print(f"BAD     {fault}")
         if used[0].missing:
             print(f"FAILED  {used[0]}: {used[0].missing} more needed, of other holders")
             return 1
         for quorum in used:
-            opened = {each.name: open_with(each, passwords) for each in quorum.files.values()}
+            opened = {backup.name: open_with(backup, passwords) for backup in quorum.files.values()}
             try:
                 keys = rebuild(quorum, opened)
             except (AttributeError, IndexError, KeyError, TypeError, ValueError):
@@ -444,7 +468,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             print(f"ok      {', '.join(opened)} give the private keys of {quorum}:")
             for key in keys:
                 print(f"        {key.curve:<9} {key.extended.text()}")
-            if given.act == "reveal":
+            if options.act == "reveal":
                 for key in keys:
                     show(key, "m")
                     for path, steps in paths.items():
@@ -454,7 +478,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except Fault as fault:
         print(f"FAILED  {fault}")
         return 1
-    return 1 if faults or useless else 0
+    return 1 if faults or unused else 0
 
 
 if __name__ == "__main__":

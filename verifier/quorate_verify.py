@@ -1,46 +1,49 @@
 #!/usr/bin/env python3
-"""Check, on any machine, what a Quorate site says about a request, a signature, a root key and an address.
+"""Verify a Quorate coordinator's claims about a request, signature, root key or address, on any machine.
 
-Needs Python 3.9 or newer, this file, and beside it quorate_read.py, which says what a signature does: no
-package, no network, no key, nothing else of Quorate. All that it computes with is public, so its arithmetic
-is written to be read and takes no care to be constant-time.
+The program needs only Python 3.9 or newer, this file, and beside it quorate_read.py, which decodes what a
+signature does. It needs no package, network, secret key or other part of Quorate. It handles only public
+data, so its arithmetic is written to be readable and is not constant-time.
 
-    signer anchor export VAULT > anchor.json                     on a node of yours: the root of trust
+First export the trust anchor on one of your own signer nodes:
+    signer anchor export VAULT > anchor.json
 
-A request, before or after people approve it; with --path and --address also an address of its key:
-    GET /v2/requests/{id}/intent            > request.json       from the site: claims, each checked here
+Verify a request, before or after its approval. With --path and --address, also verify an address of its key:
+    GET /v2/requests/{id}/intent            > request.json       the coordinator's claims, all checked here
     python3 quorate_verify.py --anchor anchor.json request.json
     python3 quorate_verify.py --anchor anchor.json request.json --path m/0/7 --address bc1q...
 
-The receipt of a signature: what was signed, who approved it, by which rules, in words:
+Verify a signature's receipt, and print what was signed, who approved it, and under which rules:
     GET /v2/requests/{id}/receipt           > receipt.json
     python3 quorate_verify.py --anchor anchor.json receipt.json
 
-A vault's addresses, for who pays in and knows the id of one holder's node:
+Verify a vault's addresses before you pay in, if you know the id of one holder's node:
     GET /v2/vaults/{id}/addresses?attest=1  > addresses.json     or that holder's `addresses --attest`
     python3 quorate_verify.py --node quo4Xor... --vault 6e46d04f-... addresses.json
 
-Exit status 0 proves, if SHA-256, Ed25519 and the curves are sound:
-  - the digest is that of the intent shown, and rosters and policies are the ones that the intent names;
-  - every decision is signed by the key of a holder of source or target group, and enough of them approve;
-  - the share set that the request made is signed twice by every participant, its public shares are one
-    sharing of the root key with exactly the threshold that is shown, and its dealers were approving holders;
-  - certificates signed by enough holders of the set before lead from it to the anchor's KeyGen, with the same
-    root keys and chain codes all the way;
-  - each signature of a receipt is that of the key at its path below the anchor's root key, over the message
-    that is shown, and every passkey's vote is signed by that passkey;
-  - the address or extended public key is that child of the anchor's root key;
-  - a list's addresses are children of the anchor's root key, or with --node of one that this node has signed
-    together with those of all who hold it, for the vault that is shown or --vault names.
+Exit status 0 proves the following, provided that SHA-256, Ed25519 and the curves are secure:
+  - The digest belongs to the displayed intent, and the rosters and policies are those that the intent names.
+  - Every decision is signed with the key of a source or target holder, and enough holders approve.
+  - Every participant has signed the request's new share set twice. Its public shares are one sharing of the
+    root key with exactly the displayed threshold, and its dealers were holders who approved.
+  - A chain of certificates leads from that share set back to the anchor's KeyGen. Each certificate is signed
+    by enough holders of the previous set and has the same root keys and chain codes.
+  - Each signature in a receipt is over the displayed message, by the key at its path below the anchor's root
+    key. Every passkey vote is signed by that passkey.
+  - The address or extended public key belongs to the given child of the anchor's root key.
+  - The addresses in a list belong to children of the anchor's root key. With --node, they belong to a root
+    key that this node and all other holders' nodes have signed, for the vault that is displayed or named by
+    --vault.
 
 It does not prove:
-  - that the anchor is yours: fetch it from your own node, and compare its twelve words with another holder;
-  - who stands behind a node id, or that two ids are two people (compare fingerprints; the site alone keeps
-    the rule that a requester's own vote does not count);
-  - that holders still have their shares, keep them secret, or have erased old ones;
-  - that no later request has replaced this set, and that times, which are the holders' own words, are true;
-  - that a transaction was sent, and that its chain took it and no other in its place: look it up by its id;
-  - with --open, whatever a line that begins with OPEN names.
+  - that the anchor is yours. Fetch it from your own node, and compare its fingerprint with another holder.
+  - who controls a node id, or that two ids are two persons. Compare fingerprints for that. Only the
+    coordinator enforces the rule that a requester's own vote does not count.
+  - that holders still have their shares, keep them secret, or have erased old shares.
+  - that no later request has replaced this share set, or that the times which holders state are true.
+  - that a transaction was broadcast, or that its chain confirmed it and not a replacement. Look it up by its
+    id.
+  - with --open, anything that a line beginning with OPEN names.
 """
 
 from __future__ import annotations
@@ -66,20 +69,20 @@ from typing import Any
 MAX_SAFE_INTEGER = 2**53 - 1
 MAX_PARTICIPANTS = 100
 MAX_ATTEMPTS = 5
-# A Refresh a day for more than a century.
+# This allows one Refresh a day for more than a century.
 MAX_CERTIFICATES = 1 << 16
 MAX_LIFETIME_MS = 7 * 24 * 3600 * 1000
 HARDENED = 2**31
 ROLES = ("main", "signing", "recovery")
 CURVE_NAMES = ("secp256k1", "ed25519")
 SHARING_TYPES = ("KeyGen", "KeyGenFromKeyGroup", "Recovery", "Refresh", "Reshare", "Import")
-# Those that give a vault its key, and the protocols that do.
+# The request types that give a vault its key, with their protocols.
 FIRST_TYPES = {"KeyGen": "keygen/1", "Import": "import/1"}
 TYPES = (*SHARING_TYPES, "Sign", "Export", "RoleChange", "PolicyChange", "Erase")
 
 
 class Fault(Exception):
-    """Something does not hold. what: the thing, as a path into the input; message: what is wrong with it."""
+    """A failed check. `what` is the path of the invalid value in the input, and `message` says why."""
 
     def __init__(self, what: str, message: str) -> None:
         super().__init__(f"{what}: {message}")
@@ -88,6 +91,7 @@ class Fault(Exception):
 
 
 def require(condition: bool, what: str, message: str) -> None:
+    """Raise a `Fault` about the value at the path `what` unless `condition` is true."""
     if not condition:
         raise Fault(what, message)
 
@@ -96,7 +100,7 @@ def require(condition: bool, what: str, message: str) -> None:
 
 
 def read_text(data: bytes, what: str) -> str:
-    """The text without a byte order mark. Raises Fault that names another encoding."""
+    """Decode UTF-8 text and remove its byte order mark. Raises `Fault` for any other encoding."""
     refuse_utf16(data, what)
     try:
         return data.decode("utf-8").removeprefix("\ufeff")
@@ -105,7 +109,7 @@ def read_text(data: bytes, what: str) -> str:
 
 
 def read_lines(data: bytes, what: str) -> list[bytes]:
-    """The lines of a file of ASCII text, whatever its line ends, without empty ones. Raises Fault."""
+    """Return the non-empty lines of an ASCII file, whatever its line endings are. Raises `Fault`."""
     refuse_utf16(data, what)
     lines = data.removeprefix(b"\xef\xbb\xbf").splitlines()
     return [line.strip(b" \t") for line in lines if line.strip(b" \t")]
@@ -116,11 +120,11 @@ def refuse_utf16(data: bytes, what: str) -> None:
     require(not marked, what, "is saved as UTF-16: save it as UTF-8")
 
 
-# --- JSON: one text for one meaning (RFC 8785, and stricter) -----------------------------------------------
+# --- Canonical JSON (RFC 8785, with further restrictions) ---------------------------------------------------
 
 
 def parse_json(text: str, what: str) -> Any:
-    """Raises Fault for duplicate names, numbers with a fraction, and what is no JSON at all."""
+    """Parse JSON strictly. Raises `Fault` for invalid JSON, duplicate keys and non-integer numbers."""
 
     def unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         names = dict(pairs)
@@ -137,7 +141,7 @@ def parse_json(text: str, what: str) -> Any:
 
 
 def canonical(value: Any) -> str:
-    """RFC 8785 of a value without fractions: names in the order of their UTF-16 code units."""
+    """Serialize a value without floats by RFC 8785, which sorts keys by their UTF-16 code units."""
 
     def ordered(item: Any) -> Any:
         if isinstance(item, dict):
@@ -148,28 +152,30 @@ def canonical(value: Any) -> str:
 
 
 def is_canonical(text: str, value: Any) -> bool:
-    """Is `text` the one text of `value`, and text that everybody can encode?"""
+    """Return whether `text` is the canonical JSON of `value`, in NFC and encodable as UTF-8."""
     try:
-        text.encode()  # a lone surrogate has no UTF-8
+        text.encode()  # fails for a lone surrogate
         return canonical(value) == text and unicodedata.is_normalized("NFC", text)
     except (UnicodeEncodeError, RecursionError):
         return False
 
 
 def parse_canonical(text: Any, what: str) -> Any:
-    """Raises Fault unless `text` is in its one canonical form."""
+    """Parse JSON. Raises `Fault` unless `text` is in canonical form."""
     require(isinstance(text, str), what, "must be text")
     value = parse_json(text, what)
     require(is_canonical(text, value), what, "is not in canonical form (RFC 8785, NFC)")
     return value
 
 
-# --- Shapes of the signed documents: an unknown field is a meaning that this program does not know ----------
+# --- Schemas of the signed documents: unknown fields are rejected, because their meaning is unknown ---------
 
 Check = Callable[[Any, str], None]
 
 
 def hexadecimal(size: int, *, optional: bool = False) -> Check:
+    """Return a validator for lower-case hex of exactly `size` bytes. `optional` also allows ""."""
+
     def check(value: Any, what: str) -> None:
         fits = isinstance(value, str) and re.fullmatch(rf"[0-9a-f]{{{2 * size}}}", value) is not None
         require(fits or (optional and value == ""), what, f"must be {2 * size} lower-case hex digits")
@@ -178,7 +184,7 @@ def hexadecimal(size: int, *, optional: bool = False) -> Check:
 
 
 def hex_text(limit: int, *, empty: bool = False) -> Check:
-    """Of 1 to `limit` bytes, or none where `empty`."""
+    """Return a validator for lower-case hex of 1 to `limit` bytes. `empty` also allows ""."""
 
     def check(value: Any, what: str) -> None:
         fits = isinstance(value, str) and re.fullmatch(r"(?:[0-9a-f]{2})*", value) is not None
@@ -190,13 +196,15 @@ def hex_text(limit: int, *, empty: bool = False) -> Check:
 
 def integer(low: int = 0, high: int = MAX_SAFE_INTEGER) -> Check:
     def check(value: Any, what: str) -> None:
-        # By type, because True equals 1 in Python.
+        # The exact type is compared, because True equals 1 in Python.
         require(type(value) is int and low <= value <= high, what, f"must be an integer, {low} to {high}")
 
     return check
 
 
 def string(limit: int, *, visible: bool = False) -> Check:
+    """Return a validator for at most `limit` characters. `visible` requires visible ASCII characters."""
+
     def check(value: Any, what: str) -> None:
         require(isinstance(value, str) and len(value) <= limit, what, f"must be text, {limit} at most")
         if visible:
@@ -231,6 +239,8 @@ def nullable(inner: Check) -> Check:
 
 
 def record(**fields: Check) -> Check:
+    """Return a validator for a JSON object that has exactly these `fields`."""
+
     def check(value: Any, what: str) -> None:
         require(isinstance(value, dict), what, "must be an object")
         for name in sorted(set(value) ^ set(fields)):
@@ -242,7 +252,7 @@ def record(**fields: Check) -> Check:
 
 
 def expected_key(value: Any, what: str) -> None:
-    """A root key and its chain code, as intents and anchors name them."""
+    """Validate a root key and its chain code, as intents and anchors list them."""
     is_secp256k1 = isinstance(value, dict) and value.get("curve") == "secp256k1"
     record(
         curve=one_of(*CURVE_NAMES),
@@ -252,6 +262,7 @@ def expected_key(value: Any, what: str) -> None:
 
 
 def creators(value: Any, what: str) -> None:
+    """Validate a policy's mapping from request types to the roles that may create them."""
     require(isinstance(value, dict), what, "must be an object")
     for name, who in value.items():
         one_of(*TYPES)(name, f"{what}: name")
@@ -293,14 +304,14 @@ PAYLOAD: Mapping[str, Check] = {
 
 
 def sign_shape(value: Any, what: str) -> None:
-    """payloads: only where the items alone do not show what they are good for."""
+    """Validate an intent's `sign` object. It has `payloads` only if the items alone cannot be decoded."""
     fields = dict(SIGN_FIELDS)
     if isinstance(value, dict) and "payloads" in value:
         fields["payloads"] = list_of(record(**PAYLOAD), limit=64)
     record(**fields)(value, what)
 
 
-# What the intent of one type has beside the fields of all.
+# The fields that only the intents of one request type have.
 MEMBERS: Mapping[str, Mapping[str, Check]] = {
     "Sign": {"sign": sign_shape},
     "Export": {
@@ -346,6 +357,7 @@ INTENT_FIELDS = {
 
 
 def intent_shape(value: Any, what: str) -> None:
+    """Validate the fields of an intent, which depend on its type."""
     kind = value.get("type") if isinstance(value, dict) else None
     members = dict(MEMBERS.get(str(kind), {}))
     if kind == "Erase" and "remaining_recovery" in value:
@@ -386,7 +398,7 @@ MANIFEST = record(
 
 
 def amounts(value: Any, what: str) -> None:
-    """Symbols with exact decimals, in the one form that a number has."""
+    """Validate a mapping from asset symbols to decimal amounts in their canonical text form."""
     require(isinstance(value, dict), what, "must be an object")
     for symbol, amount in value.items():
         written = isinstance(amount, str) and re.fullmatch(r"(0|[1-9][0-9]*)(\.[0-9]*[1-9])?", amount)
@@ -405,7 +417,7 @@ POLICY_FIELDS = {
 }
 
 
-# What a policy may have beside these.
+# The optional fields of a policy.
 POLICY_EXTRAS = {
     "book": record(
         payees=list_of(record(name=string(40), chain=string(64), address=string(100, visible=True))),
@@ -466,11 +478,15 @@ ANCHOR = record(
 )
 
 
-# --- Hashes and texts ---------------------------------------------------------------------------------------
+# --- Hashes and encodings -----------------------------------------------------------------------------------
 
 
 def tagged_hash(tag: str, *fields: bytes) -> bytes:
-    """SHA-256 of u16 length and tag, u32 count, then u32 length and bytes of each field."""
+    """Return Quorate's tagged SHA-256 hash of `fields`.
+
+    The input is the u16 length of the tag, the tag, the u32 number of fields, and then the u32 length and the
+    bytes of each field.
+    """
     parts = [len(tag).to_bytes(2, "big"), tag.encode(), len(fields).to_bytes(4, "big")]
     for each in fields:
         parts += [len(each).to_bytes(4, "big"), each]
@@ -478,7 +494,7 @@ def tagged_hash(tag: str, *fields: bytes) -> bytes:
 
 
 def tagged(tag: str, message: bytes) -> bytes:
-    """BIP 340's way to hash."""
+    """Return the BIP 340 tagged hash of `message`."""
     prefix = hashlib.sha256(tag.encode()).digest()
     return hashlib.sha256(prefix + prefix + message).digest()
 
@@ -497,7 +513,10 @@ def base58check(payload: bytes) -> str:
 
 
 def segwit_address(prefix: str, version: int | None, program: bytes) -> str:
-    """BIP 173, and BIP 350's checksum from witness version 1 on. version: None for Cosmos, which has none."""
+    """Encode a Bech32 address (BIP 173), with the checksum of BIP 350 from witness version 1 on.
+
+    `version` is None for a Cosmos address, which has no witness version.
+    """
     alphabet = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
     number = int.from_bytes(program, "big") << (-8 * len(program) % 5)
     size = (8 * len(program) + 4) // 5
@@ -515,8 +534,12 @@ def segwit_address(prefix: str, version: int | None, program: bytes) -> str:
 
 
 def ripemd160(data: bytes) -> bytes:
-    """Dobbertin, Bosselaers, Preneel 1996; many builds of OpenSSL 3, hence of hashlib, lack it."""
-    # Rotations by message word, a row for each round; additive constants and functions of the left line.
+    """Return the RIPEMD-160 hash of `data` (Dobbertin, Bosselaers, Preneel 1996).
+
+    It is implemented here because many builds of OpenSSL 3, and so of hashlib, lack it.
+    """
+    # `shifts` has one row for each round, with the rotation for each message word. The additive constants of
+    # both lines and the functions of the left line follow.
     shifts = (
         "befc5879bdef6798",
         "cdbf6997cfbd7877",
@@ -566,20 +589,20 @@ def hash160(data: bytes) -> bytes:
 
 
 def keccak256(data: bytes) -> bytes:
-    """As Ethereum has it: the original padding, without the two bits that SHA3-256 puts before it."""
+    """Return Ethereum's Keccak-256, whose original padding lacks the two bits that SHA3-256 adds."""
     return sponge(data, 0x01)
 
 
-@cache  # the same few stand again and again in what a vault signs
+@cache  # the same few addresses recur in a vault's transactions
 def ethereum_address(account: bytes) -> str:
-    """20 bytes as people read them: capitals are a checksum (EIP-55)."""
+    """Format a 20-byte account as an address whose capitalization is a checksum (EIP-55)."""
     plain = account.hex()
     mask = keccak256(plain.encode()).hex()
     return "0x" + "".join(c.upper() if mask[i] >= "8" else c for i, c in enumerate(plain))
 
 
 def sponge(data: bytes, padding: int) -> bytes:
-    """Keccak[512], 32 bytes; padding: the byte after the message."""
+    """Return 32 bytes of the Keccak[512] sponge. `padding` is the byte that follows the message."""
     rate = 136
     padded = bytearray(data + bytes(rate - len(data) % rate))
     padded[len(data)] ^= padding
@@ -593,7 +616,7 @@ def sponge(data: bytes, padding: int) -> bytes:
 
 
 def keccak_f(lanes: list[int]) -> list[int]:
-    """The permutation of FIPS 202, 3.2 and 3.3; lane (x, y) at x + 5y."""
+    """Apply the Keccak-f permutation (FIPS 202, 3.2 and 3.3). Lane (x, y) is at index x + 5y."""
 
     def rotated(lane: int, count: int) -> int:
         return (lane << count | lane >> (64 - count)) & (2**64 - 1)
@@ -623,7 +646,7 @@ Point = tuple[int, ...]
 
 
 class Curve(ABC):
-    """A group of prime `order` with `base`; `encode` is how points are compared."""
+    """An elliptic curve whose `base` point has prime `order`. Compare points by their encodings."""
 
     order: int
     neutral: Point
@@ -640,7 +663,7 @@ class Curve(ABC):
 
     @abstractmethod
     def decode(self, data: bytes, what: str) -> Point:
-        """Raises Fault for all but the one encoding of a point of the curve."""
+        """Decode a point. Raises `Fault` unless `data` is the canonical encoding of a point on the curve."""
 
     def multiply(self, scalar: int, point: Point) -> Point:
         result = self.neutral
@@ -655,12 +678,14 @@ class Curve(ABC):
 
     @abstractmethod
     def decode_key(self, data: bytes, what: str) -> Point:
-        """A point that can be a public key or share: of the prime-order group, and not neutral."""
+        """Decode a public key or share, which must be a non-identity point of the prime-order group."""
 
 
 class Weierstrass(Curve):
-    """y^2 = x^3 + ax + b modulo p; affine points, () for the point at infinity; compressed encoding of SEC 1,
-    2.3."""
+    """The curve y^2 = x^3 + ax + b modulo p.
+
+    Points are affine, and () is the point at infinity. The encoding is the compressed form of SEC 1, 2.3.
+    """
 
     neutral: Point = ()
 
@@ -681,7 +706,10 @@ class Weierstrass(Curve):
         return (x, (slope * (x1 - x) - y1) % self.p)
 
     def multiply(self, scalar: int, point: Point) -> Point:
-        """With (x, y, z) for the point (x / z^2, y / z^3): one inverse at the end instead of one a step."""
+        """Return scalar * point, using Jacobian coordinates so that only one inversion is needed.
+
+        The triple (x, y, z) represents the point (x / z^2, y / z^3).
+        """
         p, x, y, z = self.p, 0, 1, 0
         for bit in bin(scalar)[2:] if point else "":
             square = y * y % p
@@ -692,7 +720,8 @@ class Weierstrass(Curve):
                 continue
             h, r = (point[0] * z * z - x) % p, (point[1] * z**3 - y) % p
             if z == 0 or h == 0:
-                # Infinity, the point itself, or its negative.
+                # The addition formula does not cover a running sum that is infinity, the point itself, or its
+                # negative.
                 x, y, z = (*self.add(self.affine(x, y, z), point), 1) if z == 0 or r == 0 else (0, 1, 0)
                 continue
             cube, s = h**3 % p, x * h * h % p
@@ -713,19 +742,19 @@ class Weierstrass(Curve):
     def decode(self, data: bytes, what: str) -> Point:
         x = int.from_bytes(data[1:], "big")
         square = (x**3 + self.a * x + self.b) % self.p
-        # p is 3 modulo 4 for both curves.
+        # This square root works because p is 3 modulo 4 for both curves.
         y = pow(square, (self.p + 1) // 4, self.p)
         valid = len(data) == 33 and data[0] in (2, 3) and x < self.p and y * y % self.p == square
         require(valid, what, f"is no point of {self.name}")
         return (x, y if y % 2 == data[0] % 2 else self.p - y)
 
     def decode_key(self, data: bytes, what: str) -> Point:
-        # The curve's own order is prime (SEC 2), and infinity has no encoding here.
+        # No further check is needed: the curve has prime order (SEC 2), and infinity has no encoding here.
         return self.decode(data, what)
 
 
 class Ed25519(Curve):
-    """RFC 8032, 5.1; extended coordinates (X, Y, Z, T)."""
+    """The Ed25519 curve (RFC 8032, 5.1), with points in extended coordinates (X, Y, Z, T)."""
 
     p = 2**255 - 19
     order = 2**252 + 27742317777372353535851937790883648493
@@ -753,7 +782,7 @@ class Ed25519(Curve):
         return (y | (x & 1) << 255).to_bytes(32, "little")
 
     def decode(self, data: bytes, what: str) -> Point:
-        """RFC 8032, 5.1.3."""
+        """Decode a point as in RFC 8032, 5.1.3. Raises `Fault`."""
         number = int.from_bytes(data, "little")
         y, sign = number & (1 << 255) - 1, number >> 255
         numerator, denominator = (y * y - 1) % self.p, (self.d * y * y + 1) % self.p
@@ -773,7 +802,7 @@ class Ed25519(Curve):
 
 
 ED25519 = Ed25519()
-# SEC 2, 2.4.1 and 2.4.2. Keys are on the first, passkeys on the other.
+# The parameters are from SEC 2, 2.4.1 and 2.4.2. Vault keys use secp256k1, and passkeys use P-256.
 SECP256K1 = Weierstrass(
     name="secp256k1",
     p=2**256 - 2**32 - 977,
@@ -799,17 +828,20 @@ P256 = Weierstrass(
 CURVES: Mapping[str, Curve] = {"secp256k1": SECP256K1, "ed25519": ED25519}
 
 
-@cache  # all sets of a vault have the same root key
+@cache  # all share sets of a vault have the same root key
 def is_in_prime_group(point: Point) -> bool:
-    """Is this point of Ed25519 in the group of prime order, and not neutral?"""
+    """Return whether an Ed25519 point is in the prime-order subgroup and is not the identity."""
     whole = ED25519.multiply(ED25519.order, point)
     return ED25519.is_neutral(whole) and not ED25519.is_neutral(point)
 
 
 @cache  # a holder's card is often in both rosters
 def is_signed(verify_key: bytes, message: bytes, signature: bytes) -> bool:
-    """Ed25519, RFC 8032, 5.1.7 without the cofactor, and as strict as the nodes' library: canonical S and
-    encodings only, no key and no nonce of small order."""
+    """Verify an Ed25519 signature (RFC 8032, 5.1.7, without the cofactor).
+
+    The check is as strict as the signer nodes' library. It accepts only canonical S and canonical encodings,
+    and rejects keys and nonces of small order.
+    """
     scalar = int.from_bytes(signature[32:], "little")
     if len(signature) != 64 or scalar >= ED25519.order:
         return False
@@ -827,7 +859,7 @@ def is_signed(verify_key: bytes, message: bytes, signature: bytes) -> bool:
 
 
 def is_rsa_signed(modulus: bytes, message: bytes, signature: bytes) -> bool:
-    """RSASSA-PKCS1-v1_5 with SHA-256 (RFC 8017, 8.2.2) and the exponent 65537, as RS256 of passkeys."""
+    """Verify a passkey's RS256 signature: RSASSA-PKCS1-v1_5 with SHA-256 and e = 65537 (RFC 8017, 8.2.2)."""
     number, size = int.from_bytes(modulus, "big"), len(modulus)
     opened = int.from_bytes(signature, "big")
     if not 256 <= size == len(signature) or opened >= number:
@@ -838,7 +870,7 @@ def is_rsa_signed(modulus: bytes, message: bytes, signature: bytes) -> bool:
 
 
 def ecdsa_point(curve: Weierstrass, key: Point, digest: bytes, r: int, s: int) -> Point:
-    """The point of which r is the x, if the signature is good (SEC 1, 4.1.4); else ()."""
+    """Verify an ECDSA signature (SEC 1, 4.1.4), and return its nonce point R, or () if it is invalid."""
     if not (0 < r < curve.order and 0 < s < curve.order):
         return ()
     inverse = pow(s, -1, curve.order)
@@ -848,7 +880,7 @@ def ecdsa_point(curve: Weierstrass, key: Point, digest: bytes, r: int, s: int) -
 
 
 def der(r: int, s: int) -> bytes:
-    """The one form that X.690 has for two numbers that are not negative."""
+    """Encode the non-negative numbers `r` and `s` as a DER sequence (X.690)."""
     fields = b""
     for number in (r, s):
         digits = number.to_bytes(number.bit_length() // 8 + 1, "big")
@@ -857,7 +889,7 @@ def der(r: int, s: int) -> bytes:
 
 
 def is_p256_signed(public_key: bytes, message: bytes, signature: bytes) -> bool:
-    """ES256 of passkeys: two numbers in DER, in the one form that it has for them."""
+    """Verify a passkey's ES256 signature, which must be in canonical DER."""
     numbers, at = [], 2
     for _ in ("r", "s"):
         size = signature[at + 1] if len(signature) > at + 1 else 0
@@ -870,7 +902,7 @@ def is_p256_signed(public_key: bytes, message: bytes, signature: bytes) -> bool:
 
 
 def is_bip340_signed(key: bytes, message: bytes, signature: bytes) -> bool:
-    """key: 32 bytes, the x of the point with that and an even y."""
+    """Verify a BIP 340 signature. `key` is the 32-byte x-coordinate of a point with an even y."""
     challenge = int.from_bytes(tagged("BIP0340/challenge", signature[:32] + key + message), "big")
     r, s = int.from_bytes(signature[:32], "big"), int.from_bytes(signature[32:], "big")
     if len(signature) != 64 or s >= SECP256K1.order:
@@ -882,8 +914,10 @@ def is_bip340_signed(key: bytes, message: bytes, signature: bytes) -> bool:
 
 
 def is_sharing(curve: Curve, values: Sequence[Point], threshold: int) -> bool:
-    """Do values at 0, 1, 2... lie on one polynomial of degree exactly threshold - 1? Then its differences of
-    that order are all equal and not neutral."""
+    """Return whether the `values` at 0, 1, 2, ... lie on a polynomial of degree exactly `threshold` - 1.
+
+    They do if their differences of that order are all equal and not the identity.
+    """
     level = list(values)
     for _ in range(threshold - 1):
         level = [curve.add(level[i + 1], curve.negate(level[i])) for i in range(len(level) - 1)]
@@ -895,7 +929,7 @@ def is_sharing(curve: Curve, values: Sequence[Point], threshold: int) -> bool:
 
 
 class Reader:
-    """Reads the binary records of docs/protocol.md: unsigned big-endian integers, u32 lengths."""
+    """A reader for the binary records of docs/protocol.md: big-endian unsigned integers, u32 lengths."""
 
     def __init__(self, data: bytes, what: str) -> None:
         self.data, self.at, self.what = data, 0, what
@@ -925,13 +959,15 @@ class Reader:
 
 @dataclass(frozen=True)
 class Member:
+    """A participant of a ceremony, with the Ed25519 key that verifies its signatures."""
+
     node_id: str
     verify_key: bytes
 
 
 @dataclass(frozen=True)
 class KeyResult:
-    """One curve's part of a share set; public_shares: of holders 1, 2, ..."""
+    """One curve's part of a share set. `public_shares` belong to holders 1, 2, and so on."""
 
     root_key: bytes
     public_shares: tuple[bytes, ...]
@@ -940,10 +976,10 @@ class KeyResult:
 
 @dataclass(frozen=True)
 class Certificate:
-    """A share set, the ceremony that made it, and what all its participants signed.
+    """A share set's certificate: the ceremony's parameters, its result, and all participants' signatures.
 
-    members: all participants, holders first; dealers: index -> index of the share that it dealt, of a
-    reshare; holders: how many of the members hold a share of this set.
+    `members` lists all participants, holders first, and `holders` is the number of members that hold a share
+    of this set. In a reshare, `dealers` maps each dealer's index to the index of the share that it dealt.
     """
 
     name: str
@@ -966,7 +1002,7 @@ class Certificate:
 
     @property
     def hash(self) -> bytes:
-        """Of what was certified and not of the signatures: those can be made in many valid ways."""
+        """Return the share set's identity. It excludes the signatures, which have many valid forms."""
         return tagged_hash("quorate/certificate/v1", self.statement_hash)
 
     @property
@@ -974,27 +1010,29 @@ class Certificate:
         return tagged_hash("quorate/statement/v1", self.statement)
 
     def verify(self) -> None:
-        """Every signature with the keys in it, and the algebra of its public shares. Raises Fault."""
+        """Verify all signatures with the certificate's own keys, then its public shares. Raises `Fault`."""
         digest = self.statement_hash
         signatures = tagged_hash("quorate/prepared-signatures/v1", *self.prepared)
-        for kind, given, message in (
+        for kind, listed, message in (
             ("prepared", self.prepared, tagged_hash("quorate/prepared/v1", digest)),
             ("activated", self.activated, tagged_hash("quorate/activated/v1", digest, signatures)),
         ):
             for position, member in enumerate(self.members):
                 what = f"{self.name}.{kind}[{position}]"
-                valid = is_signed(member.verify_key, message, given[position])
+                valid = is_signed(member.verify_key, message, listed[position])
                 require(valid, what, f"is no signature of {member.node_id}")
         for name, key in self.keys.items():
             curve, what = CURVES[name], f"{self.name}.{name}"
             points = [curve.decode_key(key.root_key, f"{what}.root_key")]
             for position, share in enumerate(key.public_shares):
                 points.append(curve.decode_key(share, f"{what}.public_shares[{position}]"))
-            whole = is_sharing(curve, points, self.threshold)
-            require(whole, what, f"its public shares are no sharing of its root key by {self.threshold}")
+            is_consistent = is_sharing(curve, points, self.threshold)
+            require(
+                is_consistent, what, f"its public shares are no sharing of its root key by {self.threshold}"
+            )
 
     def check_follows(self, before: Certificate) -> None:
-        """Did exactly t holders of `before` deal this set, and do all keys stay? Raises Fault."""
+        """Check that exactly t holders of `before` dealt this set and that no key changed. Raises `Fault`."""
         require(self.domain == before.domain, f"{self.name}.domain", "is not that of the set before")
         same_curves = list(self.keys) == list(before.keys)
         require(same_curves, f"{self.name}.curves", "are not those of the set before")
@@ -1017,12 +1055,12 @@ class Certificate:
 
 
 def parse_certificate(text: Any, name: str) -> Certificate:
-    """From base64. Raises Fault."""
+    """Parse a Base64 certificate, without verifying its signatures. Raises `Fault`."""
     try:
         data = base64.b64decode(text, validate=True)
     except (TypeError, ValueError):
         raise Fault(name, "is not base64") from None
-    # One text for one certificate: base64 has spare bits.
+    # Base64 has spare bits, so encode again to ensure that each certificate has only one text.
     require(base64.b64encode(data).decode() == text, name, "is not base64")
     outer = Reader(data, name)
     outer.version()
@@ -1053,14 +1091,14 @@ def parse_certificate(text: Any, name: str) -> Certificate:
     context.end()
     check_context(name, fields, members, curves, dealers, holders)
 
-    inner.take(32)  # ssid: of the ceremony's transcript, which is not here
+    inner.take(32)  # the ssid, a hash of the ceremony's transcript, which is not available here
     keys = {}
     for curve in curves:
         point_size = 33 if curve == "secp256k1" else 32
         root_key = inner.take(point_size)
         shares = tuple(inner.take(point_size) for _ in range(holders))
         keys[curve] = KeyResult(root_key, shares, inner.take(32))
-    inner.take(32)  # pair_setup_hash: likewise
+    inner.take(32)  # pair_setup_hash, which also needs the transcript
     inner.end()
     prepared = tuple(outer.take(64) for _ in range(size))
     activated = tuple(outer.take(64) for _ in range(size))
@@ -1086,22 +1124,26 @@ def check_context(
     dealers: Sequence[tuple[int, int]],
     holders: int,
 ) -> None:
-    """Can a ceremony have had these parameters? Raises Fault."""
-    size, reshare, brought = len(members), fields["protocol"] == "reshare/1", fields["protocol"] == "import/1"
-    known = reshare or fields["protocol"] in FIRST_TYPES.values()
-    require(known, f"{name}.protocol", "is not known here")
+    """Check that a certificate's ceremony parameters are valid and consistent. Raises `Fault`."""
+    size, reshare, is_import = (
+        len(members),
+        fields["protocol"] == "reshare/1",
+        fields["protocol"] == "import/1",
+    )
+    is_known = reshare or fields["protocol"] in FIRST_TYPES.values()
+    require(is_known, f"{name}.protocol", "is not known here")
     require(1 <= fields["attempt"] <= MAX_ATTEMPTS, f"{name}.attempt", f"must be 1 to {MAX_ATTEMPTS}")
     expected_size = 32 if reshare else 0
     require(len(fields["previous"]) == expected_size, f"{name}.previous", "goes with a reshare")
     require(2 <= fields["threshold"] <= holders, f"{name}.threshold", "must be 2 to the number of holders")
-    for one in ({each.node_id for each in members}, {each.verify_key for each in members}):
-        require(len(one) == size, f"{name}.participants", "one of them is there twice")
+    for values in ({member.node_id for member in members}, {member.verify_key for member in members}):
+        require(len(values) == size, f"{name}.participants", "one of them is there twice")
     in_order = list(curves) == [curve for curve in CURVE_NAMES if curve in curves]
     require(bool(curves) and in_order, f"{name}.curves", "must be known ones, in their order")
     indices, sources = [index for index, _ in dealers], [source for _, source in dealers]
-    require(bool(dealers) == (reshare or brought), f"{name}.dealers", "go with a reshare or an import")
-    require((0 in sources) == brought, f"{name}.dealers", "deal certified shares, but for an import's")
-    require(len(dealers) == 1 or not brought, f"{name}.dealers", "must be one for an import")
+    require(bool(dealers) == (reshare or is_import), f"{name}.dealers", "go with a reshare or an import")
+    require((0 in sources) == is_import, f"{name}.dealers", "deal certified shares, but for an import's")
+    require(len(dealers) == 1 or not is_import, f"{name}.dealers", "must be one for an import")
     require(sources == sorted(set(sources)), f"{name}.dealers", "must deal different shares, in order")
     valid = len(set(indices)) == len(indices) and all(1 <= index <= size for index in indices)
     require(valid, f"{name}.dealers", "must be different participants")
@@ -1110,10 +1152,10 @@ def check_context(
 
 
 def check_chain(pool: Sequence[Certificate], anchor: Mapping[str, Any]) -> dict[bytes, Certificate]:
-    """Verify all certificates, each down to the anchor's KeyGen; returns them by hash. Raises Fault.
+    """Verify that all certificates descend from the anchor's KeyGen, and return them by hash.
 
-    A certificate's hash covers its predecessor's, so they cannot point in a circle: if each of them follows
-    one that is there, or is the KeyGen, then all of them descend from the KeyGen.
+    A certificate's hash covers its predecessor's hash, so there can be no cycle. If each certificate is the
+    KeyGen or follows another one in `pool`, then all of them descend from the KeyGen. Raises `Fault`.
     """
     by_hash = {certificate.hash: certificate for certificate in pool}
     keys = {each["curve"]: (each["root_key"], each["chain_code"]) for each in anchor["root_keys"]}
@@ -1144,26 +1186,32 @@ ANSWER = (
 
 @dataclass
 class Report:
-    """passed: (thing, words) of all that was found to hold; notes: what the caller should know beside it;
-    receipt: lines for people, where the file has signatures."""
+    """The results of a verification.
+
+    `passed` has a (subject, description) pair for each check that succeeded. `notes` are caveats for the
+    user. `receipt` has the lines of the receipt, if the input contains signatures.
+    """
 
     passed: list[tuple[str, str]] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     receipt: list[str] = field(default_factory=list)
 
-    def holds(self, thing: str, words: str) -> None:
-        self.passed.append((thing, words))
+    def holds(self, subject: str, description: str) -> None:
+        """Record that the check of `subject` has succeeded."""
+        self.passed.append((subject, description))
 
 
 @dataclass(frozen=True)
 class Vote:
+    """A vote that a request must win: `needed` approvals from the `node_ids` of one `side`."""
+
     side: str
     node_ids: Sequence[str]
     needed: int
 
 
 def protocols_of(intent: Mapping[str, Any]) -> tuple[str, ...]:
-    """What may run for it; an ECDSA signature is made by either of two versions."""
+    """Return the protocols that the intent may name. ECDSA signing has two versions."""
     if intent["type"] == "Sign":
         scheme = intent["sign"]["scheme"]
         return (f"sign-{scheme}/1", *(("sign-ecdsa/2",) if scheme == "ecdsa" else ()))
@@ -1175,11 +1223,11 @@ def protocols_of(intent: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 def check_intent(document: Mapping[str, Any]) -> tuple[dict[str, Any], bytes]:
-    """The intent and its digest. Raises Fault."""
+    """Parse and validate the document's intent, and return it with its digest. Raises `Fault`."""
     text = document["canonical"]
     intent: dict[str, Any] = parse_canonical(text, "canonical")
     intent_shape(intent, "canonical")
-    # As texts: True equals 1 in Python.
+    # The texts are compared rather than the values, because True equals 1 in Python.
     require(is_canonical(text, document["intent"]), "intent", "is not what the canonical text says")
     digest = hashlib.sha256(b"quorate/intent/v1" + text.encode()).digest()
     require(document["digest"] == digest.hex(), "digest", f"is not the intent's, which is {digest.hex()}")
@@ -1205,11 +1253,14 @@ def check_intent(document: Mapping[str, Any]) -> tuple[dict[str, Any], bytes]:
 
 
 def check_recipient(recipient: Mapping[str, Any], vault_id: str) -> None:
-    """Did the node that is to get the private keys make the key that opens them? Raises Fault."""
+    """Check that the recipient node of an Export has signed the key to which shares are encrypted.
+
+    Raises `Fault`.
+    """
     signing_key, key = bytes.fromhex(recipient["signing_key"]), bytes.fromhex(recipient["key"])
     identity = hashlib.sha256(signing_key + bytes.fromhex(recipient["encryption_key"])).digest()
-    own = recipient["node_id"] == "quo" + base58(identity)
-    require(own, "intent.export.node_id", "is not that of its keys")
+    matches_keys = recipient["node_id"] == "quo" + base58(identity)
+    require(matches_keys, "intent.export.node_id", "is not that of its keys")
     message = tagged_hash("quorate/export-key/v1", vault_id.encode(), key)
     signed = is_signed(signing_key, message, bytes.fromhex(recipient["signature"]))
     require(signed, "intent.export.signature", "is not the recipient's of this key")
@@ -1218,10 +1269,13 @@ def check_recipient(recipient: Mapping[str, Any], vault_id: str) -> None:
 def check_manifest(
     text: Any, reference: Mapping[str, Any], intent: Mapping[str, Any], what: str
 ) -> dict[str, Any]:
-    """The roster that `reference`, a group of the intent, names. Raises Fault."""
+    """Parse a manifest and check that it is the one that the intent's group `reference` names.
+
+    Raises `Fault`.
+    """
     manifest = read_manifest(text, what)
-    named = tagged_hash("quorate/manifest/v1", text.encode()).hex() == reference["manifest_hash"]
-    require(named, what, "is not the one that the intent names")
+    is_named = tagged_hash("quorate/manifest/v1", text.encode()).hex() == reference["manifest_hash"]
+    require(is_named, what, "is not the one that the intent names")
     for name in ("organisation_id", "vault_id"):
         require(manifest[name] == intent[name], f"{what}.{name}", "is not the intent's")
     for name in ("group_id", "role", "threshold", "participants", "epoch"):
@@ -1230,12 +1284,12 @@ def check_manifest(
 
 
 def read_manifest(text: Any, what: str) -> dict[str, Any]:
-    """A roster with every holder's signature. Raises Fault."""
+    """Parse a manifest (the roster of a group) and verify every holder's signed card. Raises `Fault`."""
     manifest: dict[str, Any] = parse_canonical(text, what)
     MANIFEST(manifest, what)
     holders = manifest["holders"]
-    whole = manifest["threshold"] <= manifest["participants"] == len(holders)
-    require(whole, f"{what}.holders", "must be as many as participants, and the threshold no more")
+    is_complete = manifest["threshold"] <= manifest["participants"] == len(holders)
+    require(is_complete, f"{what}.holders", "must be as many as participants, and the threshold no more")
     for index, holder in enumerate(holders, start=1):
         where, card = f"{what}.holders[{index - 1}]", holder["card"]
         require(holder["index"] == index, f"{where}.index", f"must be {index}")
@@ -1256,13 +1310,16 @@ def read_manifest(text: Any, what: str) -> dict[str, Any]:
 
 
 def check_policies(document: Mapping[str, Any], intent: Mapping[str, Any]) -> dict[str, Any]:
-    """The policy that governs; a new one must name it as its predecessor. Raises Fault."""
+    """Verify and return the policy that governs the request. Raises `Fault`.
+
+    The new policy of a PolicyChange must name that policy as its predecessor.
+    """
 
     def check(name: str, hash_field: str) -> dict[str, Any]:
         policy: dict[str, Any] = parse_canonical(document[name], name)
         policy_shape(policy, name)
-        found = tagged_hash("quorate/policy/v1", document[name].encode()).hex()
-        require(found == intent[hash_field], name, "is not the one that the intent names")
+        policy_hash = tagged_hash("quorate/policy/v1", document[name].encode()).hex()
+        require(policy_hash == intent[hash_field], name, "is not the one that the intent names")
         require(policy["vault_id"] == intent["vault_id"], f"{name}.vault_id", "is not the intent's")
         return policy
 
@@ -1285,7 +1342,7 @@ def allows_old_decoding(intent: Mapping[str, Any]) -> bool:
 
 
 def votes_of(intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[str, Any]) -> list[Vote]:
-    """All votes that the request must win; holders: node ids of the target group."""
+    """Return all votes that the request must win. `holders` are the node ids of the target group."""
     everyone = Vote("target", holders, len(holders))
     if intent["type"] in (*FIRST_TYPES, "Refresh"):
         return [everyone]
@@ -1314,21 +1371,24 @@ def votes_of(intent: Mapping[str, Any], holders: Sequence[str], policy: Mapping[
 def check_approvals(
     approvals: Any, intent: Mapping[str, Any], digest: bytes, keys: Mapping[str, bytes]
 ) -> dict[str, str]:
-    """Every decision's signature; keys: of all holders. Returns node id -> decision. Raises Fault."""
+    """Verify the decisions that nodes have signed, and return them by node id. Raises `Fault`.
+
+    `keys` has the verification key of every holder.
+    """
     list_of(APPROVAL, limit=2 * MAX_PARTICIPANTS)(approvals, "approvals")
     decisions: dict[str, str] = {}
-    for position, each in enumerate(approvals):
-        what, node_id = f"approvals[{position}]", each["node_id"]
-        require(each["digest"] == digest.hex(), f"{what}.digest", "is another request's")
+    for position, approval in enumerate(approvals):
+        what, node_id = f"approvals[{position}]", approval["node_id"]
+        require(approval["digest"] == digest.hex(), f"{what}.digest", "is another request's")
         require(node_id in keys, f"{what}.node_id", "is no holder of source or target group")
         require(node_id not in decisions, f"{what}.node_id", "has decided twice")
-        texts = (each["decision"].encode(), node_id.encode(), each["time"].to_bytes(8, "big"))
-        message = tagged_hash("quorate/approval/v1", digest, *texts, each["reason"].encode())
-        signed = is_signed(keys[node_id], message, bytes.fromhex(each["signature"]))
+        texts = (approval["decision"].encode(), node_id.encode(), approval["time"].to_bytes(8, "big"))
+        message = tagged_hash("quorate/approval/v1", digest, *texts, approval["reason"].encode())
+        signed = is_signed(keys[node_id], message, bytes.fromhex(approval["signature"]))
         require(signed, f"{what}.signature", f"is not that of {node_id}")
-        in_time = intent["not_before"] <= each["time"] <= intent["expires"]
-        require(in_time or each["decision"] != "approve", f"{what}.time", "is not in the request's life")
-        decisions[node_id] = each["decision"]
+        in_time = intent["not_before"] <= approval["time"] <= intent["expires"]
+        require(in_time or approval["decision"] != "approve", f"{what}.time", "is not in the request's life")
+        decisions[node_id] = approval["decision"]
     return decisions
 
 
@@ -1342,67 +1402,87 @@ PASSKEY_SIGNATURES: Mapping[str, Callable[[bytes, bytes, bytes], bool]] = {
 def check_passkeys(
     approvals: Any, intent: Mapping[str, Any], digest: bytes, cards: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, str]:
-    """What passkeys decided; cards: of all holders. Returns node id -> decision. Raises Fault."""
+    """Verify the decisions that passkeys have signed (WebAuthn), and return them by node id.
+
+    `cards` has the card of every holder. Raises `Fault`.
+    """
     list_of(PASSKEY_APPROVAL, limit=MAX_PARTICIPANTS)(approvals, "approvals")
     decisions: dict[str, str] = {}
-    for position, each in enumerate(approvals):
-        what, node_id = f"approvals (of passkeys)[{position}]", each["node_id"]
-        require(each["digest"] == digest.hex(), f"{what}.digest", "is another request's")
+    for position, approval in enumerate(approvals):
+        what, node_id = f"approvals (of passkeys)[{position}]", approval["node_id"]
+        require(approval["digest"] == digest.hex(), f"{what}.digest", "is another request's")
         require(node_id in cards and node_id not in decisions, f"{what}.node_id", "is no holder, or is twice")
-        listed = [key for key in cards[node_id]["credentials"] if key["id"] == each["credential_id"]]
-        require(bool(listed), f"{what}.credential_id", "is not on the holder's card")
+        credentials = [key for key in cards[node_id]["credentials"] if key["id"] == approval["credential_id"]]
+        require(bool(credentials), f"{what}.credential_id", "is not on the holder's card")
         signed_fields = ("credential_id", "decision", "digest", "node_id", "reason", "time")
-        text = canonical({name: each[name] for name in signed_fields})
+        text = canonical({name: approval[name] for name in signed_fields})
         challenge = hashlib.sha256(b"quorate/webauthn/v1" + text.encode()).digest()
-        client_data, data = bytes.fromhex(each["client_data"]), bytes.fromhex(each["authenticator_data"])
-        said = parse_json(client_data.decode(errors="replace"), f"{what}.client_data")
-        require(isinstance(said, dict), f"{what}.client_data", "must be an object")
+        client_data, data = (
+            bytes.fromhex(approval["client_data"]),
+            bytes.fromhex(approval["authenticator_data"]),
+        )
+        client_fields = parse_json(client_data.decode(errors="replace"), f"{what}.client_data")
+        require(isinstance(client_fields, dict), f"{what}.client_data", "must be an object")
         expected = base64.urlsafe_b64encode(challenge).rstrip(b"=").decode()
-        about = (said.get("type"), said.get("challenge"), said.get("crossOrigin", False))
+        about = (
+            client_fields.get("type"),
+            client_fields.get("challenge"),
+            client_fields.get("crossOrigin", False),
+        )
         require(
             about == ("webauthn.get", expected, False), f"{what}.client_data", "is not about this decision"
         )
-        require(said.get("origin") in listed[0]["origins"], f"{what}.client_data.origin", "is another site's")
-        site = hashlib.sha256(listed[0]["rp_id"].encode()).digest()
-        flags = data[32] if len(data) >= 37 and data[:32] == site else 0
-        # Nothing follows that the flags do not announce.
-        whole = (len(data) > 37) == bool(flags & 0x80)
         require(
-            flags & 0x45 == 0x05 and whole,
+            client_fields.get("origin") in credentials[0]["origins"],
+            f"{what}.client_data.origin",
+            "is another site's",
+        )
+        rp_id_hash = hashlib.sha256(credentials[0]["rp_id"].encode()).digest()
+        flags = data[32] if len(data) >= 37 and data[:32] == rp_id_hash else 0
+        # Data may follow the fixed 37 bytes only if the flags announce extensions.
+        has_valid_length = (len(data) > 37) == bool(flags & 0x80)
+        require(
+            flags & 0x45 == 0x05 and has_valid_length,
             f"{what}.authenticator_data",
             "is another site's or lacks the user",
         )
-        in_time = intent["not_before"] <= each["time"] <= intent["expires"]
-        require(in_time or each["decision"] != "approve", f"{what}.time", "is not in the request's life")
-        message, key = data + hashlib.sha256(client_data).digest(), bytes.fromhex(listed[0]["public_key"])
-        signed = PASSKEY_SIGNATURES[listed[0]["algorithm"]](key, message, bytes.fromhex(each["signature"]))
+        in_time = intent["not_before"] <= approval["time"] <= intent["expires"]
+        require(in_time or approval["decision"] != "approve", f"{what}.time", "is not in the request's life")
+        message, key = (
+            data + hashlib.sha256(client_data).digest(),
+            bytes.fromhex(credentials[0]["public_key"]),
+        )
+        signed = PASSKEY_SIGNATURES[credentials[0]["algorithm"]](
+            key, message, bytes.fromhex(approval["signature"])
+        )
         require(signed, f"{what}.signature", "is not the passkey's")
-        decisions[node_id] = each["decision"]
+        decisions[node_id] = approval["decision"]
     return decisions
 
 
 def check_votes(votes: Sequence[Vote], decisions: Mapping[str, str], is_open: bool, report: Report) -> None:
-    """Raises Fault for a vote that is lost; an open request's may be undecided."""
+    """Check that every vote is won, or raise `Fault`. With `is_open`, a vote may still be undecided."""
     for node_id, decision in decisions.items():
         if decision == "reject" and not is_open:
             raise Fault("approvals", f"{node_id} has rejected this request")
     for vote in votes:
         approving = [node_id for node_id in vote.node_ids if decisions.get(node_id) == "approve"]
-        words = f"{len(approving)} of {len(vote.node_ids)} holders approve, {vote.needed} are needed"
+        summary = f"{len(approving)} of {len(vote.node_ids)} holders approve, {vote.needed} are needed"
         if len(approving) >= vote.needed:
-            report.holds(f"{vote.side} vote", f"{words}: {', '.join(approving)}")
+            report.holds(f"{vote.side} vote", f"{summary}: {', '.join(approving)}")
         else:
-            require(is_open, f"{vote.side} vote", words)
-            report.notes.append(f"OPEN: {vote.side} vote: {words}")
+            require(is_open, f"{vote.side} vote", summary)
+            report.notes.append(f"OPEN: {vote.side} vote: {summary}")
 
 
 def roster(manifest: Mapping[str, Any]) -> tuple[Member, ...]:
+    """Return the holders of a manifest in index order."""
     cards = [holder["card"] for holder in manifest["holders"]]
     return tuple(Member(card["node_id"], bytes.fromhex(card["signing_key"])) for card in cards)
 
 
 def check_holders(certificate: Certificate, manifest: Mapping[str, Any]) -> None:
-    """Is this the share set of that roster? Raises Fault."""
+    """Check that `certificate` belongs to the group that `manifest` describes. Raises `Fault`."""
     name, held = certificate.name, certificate.members[: certificate.holders]
     text_hash = tagged_hash("quorate/manifest/v1", canonical(manifest).encode())
     require(certificate.manifest_hash == text_hash, f"{name}.manifest_hash", "is another roster's")
@@ -1418,7 +1498,10 @@ def check_result(
     source: Mapping[str, Any] | None,
     approved: set[str],
 ) -> None:
-    """Is this the set that the request, with these approvals, allows? Its roster is checked. Raises Fault."""
+    """Check that the new share set `final` is the one that the request and its approvals allow.
+
+    The caller must have checked its roster with `check_holders`. Raises `Fault`.
+    """
     name = final.name
     require(final.digest == digest, f"{name}.digest", "is another request's")
     require(final.domain == intent["domain"], f"{name}.domain", "is not the intent's")
@@ -1444,12 +1527,12 @@ def check_result(
 def check_request(
     document: Mapping[str, Any], anchor: Mapping[str, Any] | None, is_open: bool, report: Report
 ) -> None:
-    """All of one answer of the site. Raises Fault at the first thing that does not hold."""
+    """Verify a whole intent or receipt response from the coordinator. Raises `Fault` at the first failure."""
     for name in ANSWER:
         require(name in document, name, "is missing")
     intent, digest = check_intent(document)
-    kind, words = intent["type"], f"vault {intent['vault_id']}, digest {digest.hex()}"
-    report.holds("intent", f"{kind} {intent['request_id']}, {words}")
+    kind, summary = intent["type"], f"vault {intent['vault_id']}, digest {digest.hex()}"
+    report.holds("intent", f"{kind} {intent['request_id']}, {summary}")
     target, source = check_rosters(document, intent, report)
     policy = check_policies(document, intent)
     report.holds("policy", intent["policy_hash"])
@@ -1459,8 +1542,8 @@ def check_request(
     cards = newest_cards(source, target)
     require(isinstance(document["approvals"], list), "approvals", "must be a list")
     by_kind: tuple[list[Any], list[Any]] = ([], [])
-    for each in document["approvals"]:
-        by_kind[isinstance(each, dict) and "credential_id" in each].append(each)
+    for approval in document["approvals"]:
+        by_kind[isinstance(approval, dict) and "credential_id" in approval].append(approval)
     by_passkey = check_passkeys(by_kind[1], intent, digest, cards)
     decisions = both_signed(check_approvals(by_kind[0], intent, digest, keys), by_passkey, cards)
     votes = votes_of(intent, [member.node_id for member in roster(target)], policy)
@@ -1484,7 +1567,7 @@ def check_request(
     if main and anchor["main_group_id"] not in main:
         report.notes.append("the anchor names another Main group: it was exported before or after a change")
 
-    own, pool = parse_certificates(document)
+    new_certificate, pool = parse_certificates(document)
     by_hash = check_chain(pool, anchor)
     start = f"the anchor's KeyGen {anchor['certificate_hash']}"
     report.holds("chain", f"{len(by_hash)} certificates, each signed by all its participants, from {start}")
@@ -1494,15 +1577,15 @@ def check_request(
     if kind == "Erase":
         check_erase(document, intent, by_hash, is_open, report)
     if kind not in SHARING_TYPES:
-        require(own is None, "certificate", f"a {kind} makes no share set")
-    elif own is None:
+        require(new_certificate is None, "certificate", f"a {kind} makes no share set")
+    elif new_certificate is None:
         require(is_open, "certificate", "is missing: the request has made no share set")
         report.notes.append("OPEN: the request has made no share set")
     else:
-        check_holders(own, target)
+        check_holders(new_certificate, target)
         approved = {node_id for node_id, decision in decisions.items() if decision == "approve"}
-        check_result(own, intent, digest, source, approved)
-        report.holds("share set", f"{own.hash.hex()}, made in attempt {own.attempt}")
+        check_result(new_certificate, intent, digest, source, approved)
+        report.holds("share set", f"{new_certificate.hash.hex()}, made in attempt {new_certificate.attempt}")
 
 
 def check_erase(
@@ -1549,7 +1632,7 @@ def is_key_proof(name: str, root_key: bytes, bound: bytes, proof: bytes) -> bool
     wide = b"".join(tagged_hash("quorate/pop/v1", half, *fields) for half in (b"\0", b"\1"))
     curve: Curve = SECP256K1 if name == "secp256k1" else ED25519
     if name == "secp256k1":
-        # The second half is used only if the first is no scalar.
+        # The second half is used only if the first half is not a valid scalar.
         first, second, scalar = (int.from_bytes(each, "big") for each in (wide[:32], wide[32:], response))
         challenge = first if 0 < first < curve.order else second
     else:
@@ -1562,13 +1645,13 @@ def is_key_proof(name: str, root_key: bytes, bound: bytes, proof: bytes) -> bool
 
 
 def newest_cards(*manifests: Mapping[str, Any] | None) -> dict[str, Mapping[str, Any]]:
-    """Node id -> card; of a holder in two rosters the later version."""
+    """Return each holder's card by node id. For a holder in two rosters, the newer version is used."""
     cards: dict[str, Mapping[str, Any]] = {}
     for manifest in manifests:
         for holder in manifest["holders"] if manifest else ():
             card = holder["card"]
-            known = cards.get(card["node_id"])
-            if known is None or card["version"] >= known["version"]:
+            previous = cards.get(card["node_id"])
+            if previous is None or card["version"] >= previous["version"]:
                 cards[card["node_id"]] = card
     return cards
 
@@ -1576,7 +1659,11 @@ def newest_cards(*manifests: Mapping[str, Any] | None) -> dict[str, Mapping[str,
 def both_signed(
     by_node: Mapping[str, str], by_passkey: Mapping[str, str], cards: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, str]:
-    """A holder approves with every signature that its card asks for, and rejects or withdraws with one."""
+    """Merge the decisions of nodes and of passkeys into one decision for each holder.
+
+    An approval needs every signature that the holder's card requires. One signature is enough to reject or
+    withdraw.
+    """
     decisions = dict(by_node)
     for node_id, decision in by_node.items():
         if decision == "approve" and cards[node_id]["method"] != "node" and node_id not in by_passkey:
@@ -1590,7 +1677,7 @@ def both_signed(
 def check_rosters(
     document: Mapping[str, Any], intent: Mapping[str, Any], report: Report
 ) -> tuple[dict[str, Any], dict[str, Any] | None]:
-    """The target's manifest and the source's. Raises Fault."""
+    """Verify and return the manifests of the target group and the source group. Raises `Fault`."""
     target, source = check_manifest(document["manifest"], intent["target"], intent, "manifest"), None
     if intent["source"] is None:
         require(not document["source_manifest"], "source_manifest", f"does not belong to a {intent['type']}")
@@ -1618,7 +1705,10 @@ def check_sets_before(
     source: Mapping[str, Any] | None,
     by_hash: Mapping[bytes, Certificate],
 ) -> None:
-    """Are the sets that the intent rests on certified, and held by the rosters shown? Raises Fault."""
+    """Check that the share sets which the intent names are certified and match the rosters.
+
+    Raises `Fault`.
+    """
 
     def certified(side: str) -> Certificate:
         certificate = by_hash.get(bytes.fromhex(intent[side]["certificate_hash"]))
@@ -1639,15 +1729,15 @@ def check_sets_before(
 
 
 def parse_certificates(document: Mapping[str, Any]) -> tuple[Certificate | None, list[Certificate]]:
-    """The request's own certificate, and all certificates, each once. Raises Fault."""
+    """Return the request's own certificate, if any, and all distinct certificates. Raises `Fault`."""
     list_of(string(1 << 20), limit=MAX_CERTIFICATES)(document["certificates"], "certificates")
     names = {text: f"certificates[{position}]" for position, text in enumerate(document["certificates"])}
-    own = document["certificate"]
-    string(1 << 20)(own, "certificate")
-    if own:
-        names[own] = "certificate"
+    own_text = document["certificate"]
+    string(1 << 20)(own_text, "certificate")
+    if own_text:
+        names[own_text] = "certificate"
     parsed = {text: parse_certificate(text, name) for text, name in names.items()}
-    return parsed.get(own), list(parsed.values())
+    return parsed.get(own_text), list(parsed.values())
 
 
 # --- What was signed ----------------------------------------------------------------------------------------
@@ -1662,7 +1752,10 @@ MESSAGE_HASHES: Mapping[str, Callable[[bytes], bytes]] = {
 
 @dataclass(frozen=True)
 class Signed:
-    """A message with its signature. key: that signed, encoded; odd: whether the y of an ECDSA nonce is."""
+    """A message with its verified signature.
+
+    `key` is the encoded public key that signed. `odd` says whether the ECDSA nonce point has an odd y.
+    """
 
     message: bytes
     path: str
@@ -1672,12 +1765,12 @@ class Signed:
 
 
 def load_reader() -> Any:
-    """quorate_read.py, which says what a message does; None where nobody copied it."""
+    """Import and return the decoder module quorate_read.py, or None if the file is missing."""
     if __package__:
         from verifier import quorate_read
 
         return quorate_read
-    # It uses this program, and `python3 -I` looks for nothing beside it.
+    # The decoder imports this program by name, and `python3 -I` does not search the program's folder.
     sys.modules.setdefault("quorate_verify", sys.modules[__name__])
     sys.path.append(str(Path(__file__).resolve().parent))
     try:
@@ -1687,7 +1780,7 @@ def load_reader() -> Any:
 
 
 def check_signatures(signatures: Any, intent: Mapping[str, Any]) -> list[Signed]:
-    """Each over its message, by the key below the root key that the intent names. Raises Fault."""
+    """Verify each item's signature with the key at its path below the intent's root key. Raises `Fault`."""
     sign = intent["sign"]
     curve = "secp256k1" if sign["scheme"] in ("ecdsa", "bip340") else "ed25519"
     roots = [each for each in intent["expected"] if each["curve"] == curve]
@@ -1695,35 +1788,38 @@ def check_signatures(signatures: Any, intent: Mapping[str, Any]) -> list[Signed]
     items = sign["items"]
     whole = isinstance(signatures, list) and len(signatures) == len(items)
     require(whole, "signatures", f"must be {len(items)}, as there are messages")
-    found = []
+    verified = []
     for position, item in enumerate(items):
-        what, given = f"signatures[{position}]", signatures[position]
-        require(isinstance(given, dict), what, "must be an object")
-        hexadecimal(64)(given.get("signature"), f"{what}.signature")
-        signature, message = bytes.fromhex(given["signature"]), bytes.fromhex(item["message"])
+        what, entry = f"signatures[{position}]", signatures[position]
+        require(isinstance(entry, dict), what, "must be an object")
+        hexadecimal(64)(entry.get("signature"), f"{what}.signature")
+        signature, message = bytes.fromhex(entry["signature"]), bytes.fromhex(item["message"])
         rule = "cobo" if sign["scheme"] == "ed25519-cobo" else ""
         below = extended_root(roots[0]).descend(tuple(item["path"]), rule)
-        key, good, odd = below.key, False, False
+        key, is_valid, odd = below.key, False, False
         digest = MESSAGE_HASHES[sign["hash"]](message)
         if sign["scheme"] == "ecdsa":
             r, s = int.from_bytes(signature[:32], "big"), int.from_bytes(signature[32:], "big")
             nonce = ecdsa_point(SECP256K1, SECP256K1.decode(key, "key"), digest, r, s)
-            good, odd = bool(nonce), bool(nonce) and nonce[1] % 2 == 1
+            is_valid, odd = bool(nonce), bool(nonce) and nonce[1] % 2 == 1
         elif sign["scheme"] == "bip340":
             key = tweaked(key, item["tweaks"])
-            good = is_bip340_signed(key, digest, signature)
+            is_valid = is_bip340_signed(key, digest, signature)
         else:
             key = key[1:]
-            good = is_signed(key, digest, signature)
+            is_valid = is_signed(key, digest, signature)
         path = "/".join(["m", *map(str, item["path"])])
-        require(good, f"{what}.signature", f"is not that of the key at {path} over this message")
-        found.append(Signed(message, path, key, signature, odd))
-    return found
+        require(is_valid, f"{what}.signature", f"is not that of the key at {path} over this message")
+        verified.append(Signed(message, path, key, signature, odd))
+    return verified
 
 
 @dataclass(frozen=True)
 class Checked:
-    """What holds of a Sign request. manifest: of the group that signs; needed: how many approvals."""
+    """The verified parts of a Sign request.
+
+    `manifest` describes the group that signs, and `needed` is the number of approvals that were required.
+    """
 
     document: Mapping[str, Any]
     intent: Mapping[str, Any]
@@ -1734,7 +1830,7 @@ class Checked:
 
 
 def check_signed(checked: Checked, report: Report) -> None:
-    """What the messages do, and their signatures where the file has them. Raises Fault."""
+    """Report what a Sign request's messages do, and verify a receipt's signatures. Raises `Fault`."""
     document, intent = checked.document, checked.intent
     reader, is_receipt = load_reader(), "signatures" in document
     if reader is None:
@@ -1742,26 +1838,26 @@ def check_signed(checked: Checked, report: Report) -> None:
         require(not needed, "quorate_read.py", "is missing: copy it beside this program")
         report.notes.append("NOT READ: what this signs. Copy quorate_read.py beside this program")
         return
-    found, book = reader.readings(intent), reader.Book.of(checked.policy)
-    for position, each in enumerate(found, start=1):
+    payloads, book = reader.readings(intent), reader.Book.of(checked.policy)
+    for position, payload in enumerate(payloads, start=1):
         report.holds(
-            f"message {position} of {len(found)}",
-            " ".join(reader.say(effect, book) for effect in each.effects),
+            f"message {position} of {len(payloads)}",
+            " ".join(reader.say(effect, book) for effect in payload.effects),
         )
-    wanted = reader.approvals_to_pay(checked.policy, found)
-    if wanted > checked.needed:
+    required = reader.approvals_to_pay(checked.policy, payloads)
+    if required > checked.needed:
         report.notes.append(
             f"OLD DECODING: nodes before 0.3.0 demanded {checked.needed} approvals for this request. For what"
-            f" it really does, the policy's spending tiers require {wanted}"
+            f" it really does, the policy's spending tiers require {required}"
         )
     if is_receipt:
         signed = check_signatures(document["signatures"], intent)
         report.holds("signatures", f"{len(signed)}, each by the key at its path over its message")
-        report.receipt = reader.receipt(checked, found, signed)
+        report.receipt = reader.receipt(checked, payloads, signed)
 
 
 def tweaked(key: bytes, tweaks: Sequence[Mapping[str, Any]]) -> bytes:
-    """The key after them (BIP 445), as BIP 340 writes it."""
+    """Apply BIP 445 tweaks to a public key and return the x-only result (BIP 340)."""
     point = SECP256K1.decode(key, "key")
     for tweak in tweaks:
         if tweak["x_only"] and point[1] % 2:
@@ -1776,7 +1872,7 @@ def tweaked(key: bytes, tweaks: Sequence[Mapping[str, Any]]) -> bytes:
 
 @dataclass(frozen=True)
 class ExtendedKey:
-    """BIP 32; key: 33 bytes, as in the text of the key."""
+    """A BIP 32 extended public key. `key` is the 33-byte key field of its serialization."""
 
     key: bytes
     chain_code: bytes
@@ -1785,16 +1881,16 @@ class ExtendedKey:
     number: int = 0
 
     def text(self, version: str = "0488b21e", key: bytes = b"") -> str:
-        """key: another one for this place in the tree, the private one."""
+        """Return the Base58Check text. Pass a private key field as `key` to serialize the private key."""
         place = bytes([self.depth]) + self.parent + self.number.to_bytes(4, "big")
         return base58check(bytes.fromhex(version) + place + self.chain_code + (key or self.key))
 
     def descend(self, path: Sequence[int], rule: str = "") -> ExtendedKey:
-        """The key at that path below this one."""
+        """Derive the descendant at `path`."""
         return child_of(self.descend(path[:-1], rule), path[-1], rule) if path else self
 
     def child(self, number: int, rule: str = "") -> ExtendedKey:
-        """The non-hardened child. rule: as child_tweak. Raises Fault for the one that BIP 32 skips."""
+        """Derive a non-hardened child by `rule` (see `child_tweak`). Raises `Fault` if BIP 32 skips it."""
         curve: Curve = SECP256K1 if self.key[0] else ED25519
         tweak, chain_code = child_tweak(self.key, self.chain_code, number, rule)
         parent = curve.decode(self.key if self.key[0] else self.key[1:], "key")
@@ -1804,21 +1900,21 @@ class ExtendedKey:
         return ExtendedKey(curve.encode(point).rjust(33, b"\0"), chain_code, *place)
 
 
-@cache  # keys of one vault have most of their path in common
+@cache  # the keys of one vault share most of their path
 def child_of(parent: ExtendedKey, number: int, rule: str) -> ExtendedKey:
     return parent.child(number, rule)
 
 
 def extended_root(key: Mapping[str, str]) -> ExtendedKey:
-    """Of an entry in an anchor's `root_keys` or an intent's `expected`."""
+    """Return the extended key for an entry of an anchor's `root_keys` or an intent's `expected`."""
     prefix = b"" if key["curve"] == "secp256k1" else b"\0"
     return ExtendedKey(prefix + bytes.fromhex(key["root_key"]), bytes.fromhex(key["chain_code"]))
 
 
 def child_tweak(key: bytes, chain_code: bytes, number: int, rule: str) -> tuple[int, bytes]:
-    """What leads from a key (33 bytes) to its child `number`, and the child's chain code.
+    """Return the scalar offset from a 33-byte `key` to its child `number`, and the child's chain code.
 
-    rule: "cobo" for the children that this vendor gives to Ed25519 keys, else those of docs/protocol.md.
+    For Ed25519, the `rule` "cobo" selects Cobo's derivation, and any other value that of docs/protocol.md.
     """
     if key[0] or rule == "cobo":
         digest = hmac.digest(chain_code, key + number.to_bytes(4, "big"), "sha512")
@@ -1831,7 +1927,7 @@ def child_tweak(key: bytes, chain_code: bytes, number: int, rule: str) -> tuple[
 
 
 def parse_path(text: str) -> list[int]:
-    """ "m/0/7" as [0, 7]. Raises Fault."""
+    """Parse a non-hardened derivation path, for example "m/0/7" as [0, 7]. Raises `Fault`."""
     plain = re.fullmatch(r"m(/(0|[1-9][0-9]{0,9}))*", text) is not None
     steps = [int(step) for step in text.split("/")[1:]] if plain else []
     valid = plain and len(steps) <= 255 and all(step < HARDENED for step in steps)
@@ -1840,12 +1936,12 @@ def parse_path(text: str) -> list[int]:
 
 
 def ethereum_account(key: bytes) -> bytes:
-    """The last 20 bytes of the Keccak hash of x and y (Yellow Paper, appendix F)."""
+    """Return a key's account: the last 20 bytes of the Keccak hash of x and y (Yellow Paper, appendix F)."""
     return keccak256(b"".join(number.to_bytes(32, "big") for number in SECP256K1.decode(key, "key")))[-20:]
 
 
 def taproot_key(key: bytes) -> bytes:
-    """BIP 86 on BIP 341: from the key with the even y, by a tweak that commits to no script; 32 bytes."""
+    """Return the 32-byte Taproot output key for an internal `key` without scripts (BIP 86, BIP 341)."""
     tweak = int.from_bytes(tagged("TapTweak", key[1:]), "big")
     even = SECP256K1.decode(b"\x02" + key[1:], "key")
     output = SECP256K1.add(even, SECP256K1.multiply(tweak, SECP256K1.base))
@@ -1857,7 +1953,7 @@ def taproot_address(prefix: str, key: bytes) -> str:
 
 
 def address_kinds(key: bytes, cosmos_prefix: str = "cosmos") -> dict[str, Callable[[], str]]:
-    """Kind -> what makes the address of a secp256k1 key, 33 bytes."""
+    """Return a function for each address kind that computes the address of a 33-byte secp256k1 `key`."""
     digest = hash160(key)
     kinds: dict[str, Callable[[], str]] = {}
     for network, version, of_script, prefix in (
@@ -1876,12 +1972,12 @@ def address_kinds(key: bytes, cosmos_prefix: str = "cosmos") -> dict[str, Callab
 
 
 def addresses(key: bytes, cosmos_prefix: str = "cosmos") -> dict[str, str]:
-    """Kind -> address of a secp256k1 key, 33 bytes."""
+    """Return all addresses of a 33-byte secp256k1 `key`, by kind."""
     return {kind: make() for kind, make in address_kinds(key, cosmos_prefix).items()}
 
 
 def cosmos_prefix_of(address: str) -> str:
-    """Chains built with Cosmos' software write the same address behind names of their own."""
+    """Return the Bech32 prefix of a Cosmos address, or "cosmos". Each Cosmos chain has its own prefix."""
     other = re.fullmatch("([a-z][a-z0-9]{0,19})1[a-z0-9]{38}", address)
     return other[1] if other and other[1] not in ("bc", "tb") else "cosmos"
 
@@ -1889,21 +1985,24 @@ def cosmos_prefix_of(address: str) -> str:
 def check_address(
     anchor: Mapping[str, Any], path: str, address: str | None, xpub: str | None, report: Report
 ) -> None:
-    """The keys of the anchor, the child at `path`, and whether xpub and address are that child's."""
+    """Check that `xpub` and `address`, if given, belong to the anchor's key at `path`. Raises `Fault`.
+
+    The report also lists the root keys and, if no `address` is given, all addresses at `path`.
+    """
     steps = parse_path(path)
     cosmos = cosmos_prefix_of((address or "").strip())
     names: dict[str, str] = {}
     xpubs = []
     rules = {"": ("0488b21e", "Solana"), "cobo": ("02e8de90", "Solana, by Cobo's rule,")}
-    for each in anchor["root_keys"]:
-        curve, is_secp256k1 = each["curve"], each["curve"] == "secp256k1"
-        key = extended_root(each)
+    for root_key in anchor["root_keys"]:
+        curve, is_secp256k1 = root_key["curve"], root_key["curve"] == "secp256k1"
+        key = extended_root(root_key)
         report.holds(f"{curve} root key", key.text())
         for rule, (version, kind) in rules.items() if not is_secp256k1 else (("", ("0488b21e", "")),):
             below = key.descend(steps, rule)
             xpubs.append(below.text(version))
-            found = addresses(below.key, cosmos) if is_secp256k1 else {kind: base58(below.key[1:])}
-            names.update({name: text for name, text in found.items() if text not in names.values()})
+            by_kind = addresses(below.key, cosmos) if is_secp256k1 else {kind: base58(below.key[1:])}
+            names.update({name: text for name, text in by_kind.items() if text not in names.values()})
     require(xpub is None or xpub in xpubs, "xpub", f"is not of the anchor's key at {path}")
     if xpub is not None:
         report.holds("xpub", f"{xpub} is the key at {path}")
@@ -1911,10 +2010,10 @@ def check_address(
         for kind, name in names.items():
             report.holds(f"{kind} address at {path}", name)
     else:
-        # EIP-55 is a checksum that an Ethereum address may do without.
+        # The EIP-55 checksum is optional in an Ethereum address.
         plain = {**names, "Ethereum, without checksum": names.get("Ethereum", "").lower()}
         address = address.strip()
-        # QR codes have capitals, which say nothing in these.
+        # QR codes use upper case, which carries no information in these address formats.
         if address[:2].lower() in ("bc", "tb", "0x") and address[2:].isupper():
             address = address.lower()
         kinds = [kind for kind, name in plain.items() if name and name == address]
@@ -1922,9 +2021,10 @@ def check_address(
         report.holds("address", f"{address} is the key at {path} ({kinds[0]})")
 
 
-# --- Lists of addresses, for who pays in --------------------------------------------------------------------
+# --- Address lists, for depositors --------------------------------------------------------------------------
 
-# Chain of a list -> what its kinds of address begin with; and on Bitcoin the version of extended keys.
+# For each chain of an address list, the prefix of its address kinds and, on Bitcoin, the extended key
+# version.
 CHAINS = {
     "btc": ("Bitcoin P", "0488b21e"),
     "btc-test": ("Bitcoin testnet", "043587cf"),
@@ -1933,7 +2033,7 @@ CHAINS = {
     "cosmos": ("Cosmos", ""),
     "sol": ("Solana", ""),
 }
-# Type of a list on Bitcoin -> output descriptor (BIP 380).
+# The output descriptor (BIP 380) for each type of Bitcoin address list.
 SCRIPTS = {"p2wpkh": "wpkh({})", "p2tr": "tr({})", "p2sh-p2wpkh": "sh(wpkh({}))", "p2pkh": "pkh({})"}
 ADDRESS_LIST = {
     "chain": one_of(*CHAINS),
@@ -1950,8 +2050,11 @@ def check_list(
     vault: str | None,
     report: Report,
 ) -> None:
-    """An answer of GET /v2/vaults/{id}/addresses: is it of the anchor's key, or of one that the node named
-    and those of all other holders have signed? Raises Fault."""
+    """Verify a response of GET /v2/vaults/{id}/addresses. Raises `Fault`.
+
+    The addresses must belong to the anchor's root key, or to a root key that the node `node_id` and the nodes
+    of all other holders have signed.
+    """
     more = {"attested": attested_shape} if "attested" in document else {}
     record(**ADDRESS_LIST, **more)(document, "list")
     known = anchor is not None or node_id is not None
@@ -1993,7 +2096,7 @@ def attested_shape(value: Any, what: str) -> None:
 def kind_of(
     address: str, keys: Sequence[Mapping[str, str]], steps: Sequence[int], document: Mapping[str, Any]
 ) -> str | None:
-    """Of the key at that path; None for another key's address."""
+    """Return the kind of `address` if it belongs to the key at the path `steps`, or else None."""
     begin, _ = CHAINS[document["chain"]]
     for each in keys:
         root = extended_root(each)
@@ -2009,7 +2112,7 @@ def kind_of(
 
 
 def check_descriptors(document: Mapping[str, Any], keys: Sequence[Mapping[str, str]]) -> None:
-    """Those of Bitcoin, by which programs find the other addresses. Raises Fault."""
+    """Check that a list's Bitcoin output descriptors belong to the vault's key. Raises `Fault`."""
     _, version = CHAINS[document["chain"]]
     expected = []
     if version and document["addresses"] and document["type"] in SCRIPTS:
@@ -2018,16 +2121,16 @@ def check_descriptors(document: Mapping[str, Any], keys: Sequence[Mapping[str, s
         origin = "/".join([hash160(root.key)[:4].hex(), *map(str, path)])
         key = f"[{origin}]{root.descend(path).text(version)}"
         expected = [SCRIPTS[document["type"]].format(f"{key}/{each}/*") for each in ("<0;1>", "0", "1")]
-    # What follows is a checksum, which the programs that take them check.
-    given = [each.partition("#")[0] for each in document["descriptors"]]
-    require(given in ([], expected), "descriptors", "are not of this key")
+    # The part after "#" is a checksum, which the importing wallet verifies.
+    listed = [each.partition("#")[0] for each in document["descriptors"]]
+    require(listed in ([], expected), "descriptors", "are not of this key")
 
 
 # --- Command line -------------------------------------------------------------------------------------------
 
 
 def printable(text: str) -> str:
-    """What the site sent must not move the cursor of whoever reads about it."""
+    """Escape control characters, so that text from the coordinator cannot manipulate the terminal."""
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
 
@@ -2042,7 +2145,7 @@ def verify(
     node_id: str | None = None,
     vault: str | None = None,
 ) -> tuple[Report, Fault | None]:
-    """Check everything; the report has what holds up to the first fault."""
+    """Verify a request, a receipt or an address list, and return the report and the first fault, if any."""
     report = Report()
     try:
         anchor = None
@@ -2080,38 +2183,38 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--address", help="must be an address of the key at --path")
     parser.add_argument("--xpub", help="must be an extended public key at --path")
     parser.add_argument("--json", action="store_true", help="print the report as JSON")
-    given = parser.parse_args(arguments)
+    options = parser.parse_args(arguments)
     try:
-        request_text = read_text(given.request.read_bytes(), str(given.request))
-        anchor_text = read_text(given.anchor.read_bytes(), str(given.anchor)) if given.anchor else None
+        request_text = read_text(options.request.read_bytes(), str(options.request))
+        anchor_text = read_text(options.anchor.read_bytes(), str(options.anchor)) if options.anchor else None
     except (OSError, Fault) as error:
         parser.error(str(error))
     report, fault = verify(
         request_text,
         anchor_text,
-        is_open=given.open,
-        path=given.path,
-        address=given.address,
-        xpub=given.xpub,
-        node_id=given.node,
-        vault=given.vault,
+        is_open=options.open,
+        path=options.path,
+        address=options.address,
+        xpub=options.xpub,
+        node_id=options.node,
+        vault=options.vault,
     )
-    if given.json:
-        found = {
+    if options.json:
+        result = {
             "valid": fault is None,
-            "holds": [{"thing": thing, "words": words} for thing, words in report.passed],
+            "holds": [{"thing": subject, "words": description} for subject, description in report.passed],
             "notes": report.notes,
             "receipt": [] if fault else report.receipt,
             "fault": {"what": fault.what, "message": fault.message} if fault else None,
         }
-        print(json.dumps(found, indent=2))
+        print(json.dumps(result, indent=2))
         return 1 if fault else 0
     if report.receipt and not fault:
         for line in (*report.receipt, *(f"Note: {note}" for note in report.notes)):
             print(printable(line))
         return 0
-    for thing, words in report.passed:
-        print(printable(f"ok      {thing}: {words}"))
+    for subject, description in report.passed:
+        print(printable(f"ok      {subject}: {description}"))
     for note in report.notes:
         print(printable(f"note    {note}"))
     if fault:
@@ -2123,7 +2226,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def in_words(program: Callable[[], int]) -> int:
-    """Run a program whose readers know no Python: whatever happens ends in words. Returns the exit status."""
+    """Run `program` and return its exit status, printing a plain message instead of any traceback."""
     if hasattr(signal, "SIGPIPE"):
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     for stream in (sys.stdout, sys.stderr):
@@ -2133,7 +2236,7 @@ def in_words(program: Callable[[], int]) -> int:
         return program()
     except (EOFError, KeyboardInterrupt):
         print("\nFAILED  it was ended before it was done")
-    except Exception as error:  # noqa: BLE001 - without its message, which may quote a secret
+    except Exception as error:  # noqa: BLE001 - the message is omitted, because it may quote a secret
         print(f"FAILED  {type(error).__name__}: this program does not know such files, or lacks memory")
     return 1
 
