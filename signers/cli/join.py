@@ -11,7 +11,7 @@ from product import NODE_PAGE_PORT
 from signers.checks import policy
 from signers.cli.context import Context
 from signers.cli.unit import unit
-from signers.confirm import kept_code
+from signers.confirm.access_code import persistent_access_code
 from signers.coordinator.transport import TransportError, check_url
 from signers.errors import NodeError, plain
 from signers.store import sealing
@@ -84,7 +84,7 @@ def _enrol(
             _check_own(store, url, kind)
             node = Node.unlock(store, secret, context.state)
             request_sent = True
-            return node.enrol(url, code), store.card(), kept_code(node)
+            return node.enrol(url, code), store.card(), persistent_access_code(node)
         except BaseException as error:
             refused = not request_sent or (isinstance(error, TransportError) and error.refused)
             # Nothing is removed if the store is in an external database, where the next attempt finds the

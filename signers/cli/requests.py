@@ -5,9 +5,9 @@ from contextlib import suppress
 import click
 
 from product import NODE_PAGE_PORT
-from signers import confirm
 from signers.cli.arguments import vault_argument
 from signers.cli.context import Context, pass_context
+from signers.confirm.access_code import persistent_access_code, revoke_access
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, plain
 from signers.operate import Stopped, stopping
@@ -144,11 +144,14 @@ def confirm_page(context: Context, port: int, keep: bool, only_code: bool, revok
     port = port or (NODE_PAGE_PORT if keep or only_code else 0)
     with context.node() as node, suppress(Stopped), stopping():
         if revoke:
-            confirm.revoke(node)
+            revoke_access(node)
         if only_code:
-            _announce(f"http://127.0.0.1:{port}", confirm.kept_code(node))
+            _announce(f"http://127.0.0.1:{port}", persistent_access_code(node))
             return
-        confirm.serve(node, port, _announce, kept=keep)
+        # Imported here, so that the other commands do not load Jinja2.
+        from signers.confirm.server import serve
+
+        serve(node, port, _announce, persistent=keep)
 
 
 def _announce(address: str, code: str) -> None:

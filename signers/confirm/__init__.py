@@ -1,6 +1,5 @@
-"""The operator's confirmation page: the node's own, on this machine only, beside the command line (R10)."""
+"""The node's web page, where its operator approves requests and sets up the node (R10).
 
-from signers.confirm.pages import kept_code, revoke
-from signers.confirm.server import serve
-
-__all__ = ["kept_code", "revoke", "serve"]
+The node serves the page itself, on loopback only, as an alternative to the command line. This file imports
+nothing, so that the commands that do not serve the page do not load Jinja2.
+"""

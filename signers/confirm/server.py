@@ -1,4 +1,4 @@
-"""HTTP on loopback for the confirmation page: threads read and write, one thread works with the node."""
+"""The HTTP server of the node's page, on loopback. Threads do the socket I/O; one thread uses the node."""
 
 import queue
 from collections.abc import Callable
@@ -7,11 +7,11 @@ from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 
-from signers.confirm.html import Request, Response
-from signers.confirm.pages import Pages
+from signers.confirm.app import PageApp, PageRequest
+from signers.confirm.rendering import PageResponse
 from signers.vault.node import Node
 
-HEADERS = {
+_SECURITY_HEADERS = {
     "Content-Security-Policy": (
         "default-src 'none'; style-src 'self'; script-src 'self'; form-action 'self';"
         " frame-ancestors 'none'; base-uri 'none'"
@@ -25,88 +25,94 @@ HEADERS = {
     "Referrer-Policy": "same-origin",
     "Cache-Control": "no-store",
 }
-_READ_S = 10
-_WAIT_S = 1.0
-_MAX_BODY = 8192
+_READ_TIMEOUT_S = 10
+_QUEUE_POLL_S = 1.0
+_MAX_BODY_BYTES = 8192
 
 
-class Server(ThreadingHTTPServer):
-    """Hands each request to the thread that calls `work`: the node's store belongs to it."""
+class PageServer(ThreadingHTTPServer):
+    """An HTTP server that queues each request for the thread that owns the node's store."""
 
     daemon_threads = True
 
     def __init__(self, port: int) -> None:
-        super().__init__(("127.0.0.1", port), _Handler)
-        self._asked: queue.SimpleQueue[tuple[Request, Future[Response]]] = queue.SimpleQueue()
+        super().__init__(("127.0.0.1", port), _PageRequestHandler)
+        self._queue: queue.SimpleQueue[tuple[PageRequest, Future[PageResponse]]] = queue.SimpleQueue()
 
     @property
     def origins(self) -> tuple[str, ...]:
-        """The page's own; the first is the one to print. Browsers share cookies between all ports of one
-        name, and a demo site lives on localhost."""
+        """Return the allowed origins of the page. The first is the origin to print.
+
+        It is 127.0.0.1, because browsers share cookies between all ports of one host name, and the demo's
+        coordinator runs on localhost.
+        """
         return tuple(f"http://{host}:{self.server_port}" for host in ("127.0.0.1", "localhost"))
 
-    def ask(self, request: Request) -> Response:
-        answer: Future[Response] = Future()
-        self._asked.put((request, answer))
-        return answer.result()
+    def submit(self, request: PageRequest) -> PageResponse:
+        """Queue a request, and wait until `process_next` has produced its response."""
+        future: Future[PageResponse] = Future()
+        self._queue.put((request, future))
+        return future.result()
 
-    def _next(self) -> tuple[Request, Future[Response]]:
-        while True:
-            # A signal that comes just before the wait is seen only after it.
-            with suppress(queue.Empty):
-                return self._asked.get(timeout=_WAIT_S)
-
-    def work(self, respond: Callable[[Request], Response]) -> None:
-        """Answer one request."""
-        request, answer = self._next()
+    def process_next(self, respond: Callable[[PageRequest], PageResponse]) -> None:
+        """Wait for the next queued request, and pass it to `respond` in the calling thread."""
+        request, future = self._dequeue()
         try:
-            answer.set_result(respond(request))
+            future.set_result(respond(request))
         except BaseException as error:
-            answer.set_exception(error)
+            future.set_exception(error)
             raise
 
+    def _dequeue(self) -> tuple[PageRequest, Future[PageResponse]]:
+        while True:
+            # The wait has a timeout, because a signal that arrives just before it is handled only after it.
+            with suppress(queue.Empty):
+                return self._queue.get(timeout=_QUEUE_POLL_S)
 
-class _Handler(BaseHTTPRequestHandler):
-    server: Server
-    timeout = _READ_S  # a browser's idle spare connection ends after this
+
+class _PageRequestHandler(BaseHTTPRequestHandler):
+    server: PageServer
+    timeout = _READ_TIMEOUT_S  # This also closes the idle spare connections that browsers open.
 
     def do_GET(self) -> None:
-        self._answer(b"")
+        self._dispatch(b"")
 
     def do_POST(self) -> None:
         length = self.headers.get("Content-Length", "")
-        if not (length.isascii() and length.isdigit() and len(length) < 9 and int(length) <= _MAX_BODY):
-            self._send(Response(413, "too large"))
+        if not (length.isascii() and length.isdigit() and len(length) < 9 and int(length) <= _MAX_BODY_BYTES):
+            self._send(PageResponse(413, "too large"))
             return
-        self._answer(self.rfile.read(int(length)))
+        self._dispatch(self.rfile.read(int(length)))
 
-    def _answer(self, body: bytes) -> None:
+    def _dispatch(self, body: bytes) -> None:
         names = ("Host", "Origin", "Sec-Fetch-Site", "Sec-Fetch-Mode", "Cookie")
         headers = {name: self.headers.get(name, "") for name in names}
-        self._send(self.server.ask(Request(self.command, self.path, headers, body)))
+        self._send(self.server.submit(PageRequest(self.command, self.path, headers, body)))
 
-    def _send(self, response: Response) -> None:
-        data = response.text.encode()
+    def _send(self, response: PageResponse) -> None:
+        body = response.text.encode()
         self.send_response_only(response.status)
-        headers = {"Content-Type": response.type, "Content-Length": str(len(data))}
-        for name, value in {**HEADERS, **headers, **response.headers}.items():
+        headers = {"Content-Type": response.content_type, "Content-Length": str(len(body))}
+        for name, value in {**_SECURITY_HEADERS, **headers, **response.headers}.items():
             self.send_header(name, value)
         self.end_headers()
-        self.wfile.write(data)
+        self.wfile.write(body)
 
     def log_message(self, format: str, *args: object) -> None:
-        """Nothing: paths would say which requests an operator looks at."""
+        """Log nothing, because the paths would reveal which requests the operator looks at."""
 
 
-def serve(node: Node, port: int, announce: Callable[[str, str], None], *, kept: bool = False) -> None:
-    """Serve the page until interrupted. port: 0 lets the system choose; announce: gets its address and the
-    code that opens it, once unless the page is `kept`."""
-    with Server(port) as server:
-        pages = Pages(node, server.origins, kept=kept)
+def serve(node: Node, port: int, announce: Callable[[str, str], None], *, persistent: bool = False) -> None:
+    """Serve the page until the process is interrupted. With port 0 the system chooses a free port.
+
+    `announce` receives the page's URL and its access code, which is single-use unless the page is persistent.
+    """
+    with PageServer(port) as server:
+        app = PageApp(node, server.origins, persistent=persistent)
         Thread(target=server.serve_forever, daemon=True).start()
         try:
-            announce(server.origins[0], pages.code)
+            announce(server.origins[0], app.access_code)
             while True:
-                server.work(pages.respond)
+                server.process_next(app.respond)
         finally:
             server.shutdown()

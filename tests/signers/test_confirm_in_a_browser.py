@@ -70,6 +70,8 @@ def test_an_operator_opens_the_page_and_decides(
         page.get_by_role("button", name="Open").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Requests")
         at.keep(f"confirm-{scheme}-requests")
+        one, every = (button.bounding_box() for button in page.get_by_role("button", name="Log out").all())
+        assert (one["y"], one["height"]) == (every["y"], every["height"])
         page.get_by_role("listitem").get_by_role("link").first.click()
         expect(page.get_by_text("KeyGen: Make a new root key")).to_be_visible()
         at.keep(f"confirm-{scheme}-request")

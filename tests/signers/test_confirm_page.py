@@ -13,9 +13,9 @@ from urllib.parse import urlencode
 import pytest
 
 from quickstart.processes import python
-from signers.confirm.pages import Pages
-from signers.confirm.server import Server
-from signers.confirm.sessions import Session
+from signers.confirm.app import PageApp
+from signers.confirm.server import PageServer
+from signers.confirm.sessions import BrowserSession
 from signers.vault import standing
 from tests.signers.mailbox import Request
 from tests.signers.test_cli import ROOT, ok
@@ -25,16 +25,16 @@ HOSTILE = "<script>alert(1)</script>\u202e\u202dlive evil p\u0430yment"
 
 
 def hidden_fields(text: str, action: str = "") -> dict[str, str]:
-    form = re.search(rf'<form method="post" action="[^"]*{action}">(.*?)</form>', text)
+    form = re.search(rf'<form method="post" action="[^"]*{action}">(.*?)</form>', text, re.DOTALL)
     return dict(re.findall(r'<input type="hidden" name="(\w+)" value="([^"]*)">', form[1]))
 
 
 class Browser:
     """Talks to the page of node a from another thread; the node works in ours."""
 
-    def __init__(self, world: World, *, kept: bool = False) -> None:
-        self.server = Server(0)
-        self.pages = Pages(world.nodes["a"], self.server.origins, kept=kept)
+    def __init__(self, world: World, *, persistent: bool = False) -> None:
+        self.server = PageServer(0)
+        self.app = PageApp(world.nodes["a"], self.server.origins, persistent=persistent)
         self.origin = self.server.origins[0]
         self.cookie = self.prefix = ""
         self._pool = ThreadPoolExecutor(1)
@@ -53,11 +53,11 @@ class Browser:
 
     def open(self) -> str:
         """Enter the code; the session's form token."""
-        response, _ = self.post("/open", code=self.pages.code)
+        response, _ = self.post("/open", code=self.app.access_code)
         assert response.status == 303
         self.cookie = response.headers["Set-Cookie"].partition(";")[0]
         self.prefix = response.headers["Location"].rstrip("/")
-        return Session(self.prefix.rpartition("/")[2], self.cookie.partition("=")[2]).forms.token
+        return BrowserSession(self.prefix.rpartition("/")[2], self.cookie.partition("=")[2]).csrf_token
 
     def hidden(self, path: str, action: str = "") -> dict[str, str]:
         """Load a page, and return the hidden fields of its first form whose action ends like this."""
@@ -65,7 +65,7 @@ class Browser:
 
     def _call(self, method: str, path: str, body: bytes, headers: dict[str, str]) -> tuple[HTTPResponse, str]:
         answer = self._pool.submit(self._exchange, method, path, body, headers)
-        self.server.work(self.pages.respond)
+        self.server.process_next(self.app.respond)
         return answer.result()
 
     def _exchange(
@@ -155,7 +155,7 @@ def test_the_code_opens_it_once(browser: Browser) -> None:
     browser.open()
     assert browser.get("/")[0].status == 200
     browser.cookie = ""
-    assert browser.post("/open", code=browser.pages.code)[0].status == 403
+    assert browser.post("/open", code=browser.app.access_code)[0].status == 403
     assert browser.get("/")[0].status == 403
 
 
@@ -228,15 +228,15 @@ def test_the_command_prints_address_and_code(tmp_path: Path) -> None:
         assert code not in run.stderr.read()
 
 
-def test_a_page_that_is_kept_knows_its_browsers_after_a_restart(world: World) -> None:
-    """A link on the site's page leads to it; a form there does not."""
-    first, again = Browser(world, kept=True), Browser(world, kept=True)
+def test_a_persistent_page_knows_its_browsers_after_a_restart(world: World) -> None:
+    """A link on the coordinator's dashboard leads to it; a form there does not."""
+    first, again = Browser(world, persistent=True), Browser(world, persistent=True)
     token = first.open()
     again.cookie, again.prefix = first.cookie, first.prefix
     cross = {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}
     assert again.get("/", **cross)[0].status == 200
     assert again.get("/", **{**cross, "Sec-Fetch-Mode": "no-cors"})[0].status == 403
     assert again.post("/request/x/approve", cross, token=token)[0].status == 403
-    assert first.pages.code == again.pages.code != Browser(world).pages.code
+    assert first.app.access_code == again.app.access_code != Browser(world).app.access_code
     for each in (first, again):
         each.close()

@@ -17,7 +17,10 @@ from tests.signers.world import DAY, World, now_ms
 
 @pytest.fixture
 def browsers(world: World):
-    with closing(Browser(world, kept=True)) as first, closing(Browser(world, kept=True)) as second:
+    with (
+        closing(Browser(world, persistent=True)) as first,
+        closing(Browser(world, persistent=True)) as second,
+    ):
         yield (first, first.open()), (second, second.open())
 
 
@@ -55,7 +58,7 @@ def test_a_session_ends_by_logging_out_or_by_its_age(browsers, monkeypatch) -> N
 
 def test_the_command_revokes_all_sessions_and_the_code(world: World, browsers) -> None:
     (browser, _), _ = browsers
-    old = browser.pages.code
+    old = browser.app.access_code
     new = world.command("a", "confirm-page", "--revoke").output.split()[-1]
     assert not is_open(browser)
     assert [browser.post("/open", code=code)[0].status for code in (old, new)] == [403, 303]
@@ -104,7 +107,7 @@ def test_a_browser_sends_nothing_to_another_port_and_follows_links_to_the_page(w
         page.get_by_role("button", name="Open").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Requests")
         page.wait_for_load_state()
-        name, _ = sessions.split(page.url.removeprefix(address))
+        name, _ = sessions.split_session_path(page.url.removeprefix(address))
         for path in ("/", "/session/"):
             page.goto(f"http://127.0.0.1:{other.server_port}{path}")
         assert page.evaluate("[localStorage.length, document.cookie]") == [0, ""]
@@ -116,4 +119,4 @@ def test_a_browser_sends_nothing_to_another_port_and_follows_links_to_the_page(w
         expect(page.get_by_label("Code")).to_be_visible()
         other.shutdown()
     assert heard
-    assert not [each for each in heard if sessions.COOKIE in each or name in each]
+    assert not [each for each in heard if sessions.COOKIE_NAME in each or name in each]

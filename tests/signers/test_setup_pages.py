@@ -1,4 +1,4 @@
-"""What an operator arranges on the node's page: other holders, passkeys, messages (R5, R7, R33)."""
+"""The setup pages of a node: pins of other holders, passkeys and notifications (R5, R7, R33)."""
 
 import json
 from collections.abc import Iterator
@@ -83,6 +83,6 @@ def test_a_page_that_was_closed_opens_where_the_link_led(browser: Browser) -> No
     _, closed = browser.get("/request/abc?x=1")
     assert 'name="next" value="/request/abc?x=1"' in closed
     for wanted, led in (("/passkeys", "/passkeys"), ("//evil.example", "/"), ("https://evil.example", "/")):
-        browser.pages._code_used = False
-        response, _ = browser.post("/open", code=browser.pages.code, next=wanted)
-        assert sessions.split(response.headers["Location"])[1] == led
+        browser.app._code_used = False
+        response, _ = browser.post("/open", code=browser.app.access_code, next=wanted)
+        assert sessions.split_session_path(response.headers["Location"])[1] == led

@@ -1,0 +1,60 @@
+"""HTTP responses of the node's page, rendered from Jinja2 templates with autoescaping.
+
+Templates receive plain values and never mark one as safe. Text from outside the node also passes the filter
+`sanitize`, which replaces invisible characters and marks that change the writing direction.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined
+
+from signers.errors import plain
+
+TEMPLATES = Environment(
+    loader=FileSystemLoader(Path(__file__).with_name("templates")),
+    autoescape=True,
+    undefined=StrictUndefined,
+    trim_blocks=True,
+    lstrip_blocks=True,
+    # An upgrade replaces the files, but a running process must keep the templates that match its code.
+    auto_reload=False,
+)
+TEMPLATES.filters["sanitize"] = plain
+for _name in TEMPLATES.list_templates():
+    TEMPLATES.get_template(_name)
+
+
+@dataclass(frozen=True)
+class PageResponse:
+    """An HTTP response. The server adds the security headers."""
+
+    status: int
+    text: str
+    headers: Mapping[str, str] = field(default_factory=dict)
+    content_type: str = "text/html; charset=utf-8"
+
+
+@dataclass(frozen=True, repr=False)
+class PageRenderer:
+    """A factory of responses whose links, forms and redirects stay inside one browser session.
+
+    Both attributes are empty if the browser is not logged in.
+    """
+
+    path_prefix: str = ""
+    csrf_token: str = ""
+
+    def render(self, template: str, status: int = 200, **context: object) -> PageResponse:
+        text = TEMPLATES.get_template(template).render(
+            context, prefix=self.path_prefix, csrf_token=self.csrf_token
+        )
+        return PageResponse(status, text)
+
+    def message(self, status: int, title: str, text: str) -> PageResponse:
+        """Return a page that has only a title and one paragraph."""
+        return self.render("message.html", status, title=title, text=text)
+
+    def redirect(self, path: str, headers: Mapping[str, str] | None = None) -> PageResponse:
+        return PageResponse(303, "", {"Location": self.path_prefix + path, **(headers or {})})
