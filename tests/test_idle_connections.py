@@ -28,7 +28,7 @@ from installation import trial
 from quickstart.wallets import User
 from quorate import cli
 from rpc.chain import Chain
-from signers.api.rule_server import RuleServers
+from signers.api.rule_server_client import RuleServerClient
 from signers.coordinator.transport import HttpTransport, JsonClient, TransportError
 from signers.local.relay import HttpRelay
 from signers.store.sealing import Secret
@@ -105,7 +105,7 @@ def notification(server, folder):
 def rule_question(server, folder):
     secret, store = Secret("key-file", bytes(32)), open_store(folder / "node")
     create_node(store, secret, "api")
-    servers = RuleServers(store, store.keyring().unlock(secret), store.card().node_id)
+    servers = RuleServerClient(store, store.keyring().unlock(secret), store.card().node_id)
     store.close()
     return lambda: servers._post(server.url, b"question")
 

@@ -1,4 +1,5 @@
-"""A node's own REST API in the style of Sodot's Vertex: keys of the domain `local`, for the node's own users.
+"""The node's own REST API, modelled on Sodot's Vertex. It manages keys of the domain `local` for its users.
 
-Off unless the operator enables and starts it (docs/vertex-api.md). It sees no key of the other domains (R2).
+The API is off unless the operator enables and starts it (docs/vertex-api.md). It cannot access the keys of
+other domains, such as the keys of vaults (R2).
 """

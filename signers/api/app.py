@@ -1,4 +1,4 @@
-"""The API over HTTP: reads a call, finds out who calls, and runs it in a thread of its own."""
+"""The ASGI application: it reads a request, authenticates it, and runs its handler in a separate thread."""
 
 import json
 import logging
@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from threading import Lock
-from typing import Any
+from typing import Annotated, Any
 
 from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
@@ -14,192 +14,211 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
-from signers.api import admin, common, keys, openapi, policy_calls, signing
-from signers.api.endpoint import Access, Answer, Call, Endpoint, described
-from signers.api.errors import ACCESS_DENIED, INTERNAL_PROBLEM, NOT_FOUND, ApiError, bad_params
-from signers.api.fields import integer, read, text
-from signers.api.operations import Operations
+from signers.api import general_endpoints, key_endpoints, policy_endpoints, sign_endpoints, user_endpoints
+from signers.api.async_operations import AsyncOperations
+from signers.api.endpoint import AccessLevel, ResponseBody, VertexEndpoint, VertexRequest, endpoint_factory
+from signers.api.errors import ACCESS_DENIED, INTERNAL_PROBLEM, NOT_FOUND, VertexError, bad_params
+from signers.api.openapi import build_document
+from signers.api.params import NoParams, Text, VertexParams, integer
 from signers.api.schemes import ECDSA, SCHEMES
-from signers.api.service import Service
-from signers.api.users import Caller
+from signers.api.service import VertexService
+from signers.api.users import VertexCaller
 from signers.errors import NodeError
 from signers.threads import in_thread
 from wire.canonical import CanonicalError, parse_json
 
 log = logging.getLogger("quorate.api")
 
-# Each call that waits has a thread. One user cannot take them all.
-_MAX_CALLS, _MAX_OF_USER = 500, 200
-# A batch of the longest messages, in hex; and what is read of somebody who has not shown a key.
-MAX_BODY, _MAX_STRANGERS_BODY = 24 << 20, 1 << 16
-_HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
-_ASYNC = "respond-async"
+# Each running request has a thread, and one user must not be able to take them all.
+_MAX_RUNNING, _MAX_RUNNING_PER_USER = 500, 200
+# The first limit fits a batch of the longest messages in hex. The second applies before authentication.
+MAX_BODY_BYTES, _MAX_ANONYMOUS_BODY_BYTES = 24 << 20, 1 << 16
+_RESPONSE_HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
 
 
-class Api:
-    """The endpoints of one service."""
+class OperationParams(VertexParams):
+    operation_id: Text
+    wait_s: Annotated[int, integer(0, 60)] = 0
 
-    def __init__(self, service: Service) -> None:
+
+class VertexApp:
+    """All endpoints of a node's API, with the limits on concurrent requests."""
+
+    def __init__(self, service: VertexService) -> None:
         self._service = service
-        self._operations = Operations()
+        self._operations = AsyncOperations()
         self._running = 0
         self._lock = Lock()
-        self._of_user: Counter[str] = Counter()
-        own, public = described(under="/"), described(access=Access.PUBLIC, under="/")
-        asked = (text("operation_id"), integer("wait_s", 0, 60).optional())
+        self._running_by_user: Counter[str] = Counter()
+        user_route, public_route = endpoint_factory(), endpoint_factory(access=AccessLevel.PUBLIC)
         self.endpoints = (
-            *common.endpoints(),
-            own("GET", "operations/{operation_id}", self.operation, *asked, answer={"state": "string"}),
-            public("GET", "openapi.json", self.document),
-            *(each for scheme in SCHEMES for each in (*keys.endpoints(scheme), *signing.endpoints(scheme))),
-            *admin.endpoints(),
-            *policy_calls.endpoints(),
+            *general_endpoints.endpoints(),
+            user_route("GET", "operations/{operation_id}", self.get_operation, {"state": ""}),
+            public_route("GET", "openapi.json", self.get_openapi_document),
+            *(
+                endpoint
+                for scheme in SCHEMES
+                for endpoint in (*key_endpoints.endpoints(scheme), *sign_endpoints.endpoints(scheme))
+            ),
+            *user_endpoints.endpoints(),
+            *policy_endpoints.endpoints(),
         )
 
-    def operation(self, call: Call) -> Answer:
+    def get_operation(self, request: VertexRequest, params: OperationParams) -> ResponseBody:
         """What became of a call that was sent with `Prefer: respond-async`."""
-        return self._operations.look(call.caller, call["operation_id"], call["wait_s"] or 0)
+        return self._operations.poll(request.caller, params.operation_id, params.wait_s)
 
-    def document(self, call: Call) -> Answer:
+    def get_openapi_document(self, request: VertexRequest, params: NoParams) -> ResponseBody:
         """This API as an OpenAPI document."""
-        return openapi.document(self.endpoints)
+        return build_document(self.endpoints)
 
-    def application(self) -> Starlette:
-        """The ASGI application."""
+    def asgi_app(self) -> Starlette:
         routes = [self._route(endpoint) for endpoint in self.endpoints]
-        app = Starlette(routes=routes, exception_handlers={HTTPException: _not_found, Exception: _crashed})
+        handlers = {HTTPException: _not_found, Exception: _internal_error}
+        app = Starlette(routes=routes, exception_handlers=handlers)
         app.router.redirect_slashes = False
         return app
 
-    def _route(self, endpoint: Endpoint) -> Route:
-        async def handle(request: Request) -> Response:
+    def _route(self, endpoint: VertexEndpoint) -> Route:
+        async def view(request: Request) -> Response:
             try:
-                return _respond(await self._answer(endpoint, request))
-            except ApiError as error:
-                return _respond(error.to_json(), error.status)
+                return _http_response(await self._handle(endpoint, request))
+            except VertexError as error:
+                return _error_response(error)
 
-        return Route(endpoint.path, handle, methods=list(endpoint.methods))
+        return Route(endpoint.path, view, methods=list(endpoint.methods))
 
-    async def _answer(self, endpoint: Endpoint, request: Request) -> Answer:
-        """Raises ApiError."""
-        key = request.headers.get("authorization", "")
-        data = await self._read(endpoint, request, key)
-        wait = _ASYNC not in request.headers.get("prefer", "").lower()
-        if self._running >= _MAX_CALLS:
-            raise ApiError("executor_result", f"this node is busy with {_MAX_CALLS} calls")
+    async def _handle(self, endpoint: VertexEndpoint, request: Request) -> ResponseBody:
+        """Read the body, and process the request in a thread. Raises VertexError."""
+        api_key = request.headers.get("authorization", "")
+        body = await self._read_body(endpoint, request, api_key)
+        wait = "respond-async" not in request.headers.get("prefer", "").lower()
+        if self._running >= _MAX_RUNNING:
+            raise VertexError("executor_result", f"this node is busy with {_MAX_RUNNING} calls")
         self._running += 1
         try:
             return await in_thread(
-                lambda: self._safely(
+                lambda: self._run_guarded(
                     endpoint.path,
-                    lambda: self._run(endpoint, _given(endpoint, request, data), key, wait=wait),
+                    lambda: self._dispatch(
+                        endpoint, _raw_params(endpoint, request, body), api_key, wait=wait
+                    ),
                 )
             )
         finally:
             self._running -= 1
 
-    async def _read(self, endpoint: Endpoint, request: Request, key: str) -> bytes:
-        """The body; a large one only of a caller who has a key. Raises ApiError."""
-        data, limit = bytearray(), _MAX_STRANGERS_BODY
+    async def _read_body(self, endpoint: VertexEndpoint, request: Request, api_key: str) -> bytes:
+        """Return the body. A large body is read only after authentication. Raises VertexError."""
+        body, limit = bytearray(), _MAX_ANONYMOUS_BODY_BYTES
         async for chunk in request.stream():
-            data += chunk
-            if len(data) > limit == _MAX_STRANGERS_BODY and endpoint.access is not Access.PUBLIC:
+            body += chunk
+            if len(body) > limit == _MAX_ANONYMOUS_BODY_BYTES and endpoint.access is not AccessLevel.PUBLIC:
                 await in_thread(
-                    lambda: self._safely(endpoint.path, lambda: self._caller(endpoint.access, key))
+                    lambda: self._run_guarded(endpoint.path, lambda: self._authenticate(endpoint, api_key))
                 )
-                limit = MAX_BODY
-            if len(data) > limit:
+                limit = MAX_BODY_BYTES
+            if len(body) > limit:
                 raise bad_params("body", f"is larger than {limit} bytes")
-        return bytes(data)
+        return bytes(body)
 
-    def _run(self, endpoint: Endpoint, given: Mapping[str, Any], key: str, *, wait: bool) -> Answer:
-        """Raises ApiError."""
-        caller = self._caller(endpoint.access, key)
-        parameters = read(endpoint.fields, given)
-        call = Call(self._service, parameters, caller, endpoint.scheme or ECDSA)
-        if wait or endpoint.access is not Access.USER:
-            return self._act(endpoint, call)
+    def _dispatch(
+        self, endpoint: VertexEndpoint, raw_params: Mapping[str, Any], api_key: str, *, wait: bool
+    ) -> ResponseBody:
+        """Authenticate, validate and run the handler. Raises VertexError or NodeError.
 
-        def act() -> Answer:
-            return self._safely(endpoint.path, lambda: self._act(endpoint, call))
+        Without `wait`, a user's handler runs in the background, and the response has only its operation id.
+        """
+        caller = self._authenticate(endpoint, api_key)
+        params = endpoint.params.from_request(raw_params)
+        request = VertexRequest(self._service, caller, endpoint.scheme or ECDSA)
+        if wait or endpoint.access is not AccessLevel.USER:
+            return self._call_handler(endpoint, request, params)
 
-        return {"operation_id": self._operations.start(caller, act)}
+        def run() -> ResponseBody:
+            return self._run_guarded(endpoint.path, lambda: self._call_handler(endpoint, request, params))
 
-    def _act(self, endpoint: Endpoint, call: Call) -> Answer:
-        """Raises ApiError executor_result where the user has too many calls running."""
-        user_id = call.caller.user_id
+        return {"operation_id": self._operations.start(caller, run)}
+
+    def _call_handler(
+        self, endpoint: VertexEndpoint, request: VertexRequest, params: VertexParams
+    ) -> ResponseBody:
+        """Call the handler. Raises VertexError executor_result if the user has too many running requests."""
+        user_id = request.caller.user_id
         with self._lock:
-            if user_id and self._of_user[user_id] >= _MAX_OF_USER:
-                raise ApiError("executor_result", f"{_MAX_OF_USER} calls of this user are running")
-            self._of_user[user_id] += 1
+            if user_id and self._running_by_user[user_id] >= _MAX_RUNNING_PER_USER:
+                message = f"{_MAX_RUNNING_PER_USER} calls of this user are running"
+                raise VertexError("executor_result", message)
+            self._running_by_user[user_id] += 1
         try:
-            return endpoint.act(call)
+            return endpoint.handler(request, params)
         finally:
             with self._lock:
-                self._of_user[user_id] -= 1
+                self._running_by_user[user_id] -= 1
 
-    def _safely(self, path: str, act: Callable[[], Answer]) -> Answer:
-        """Run a call in its own thread. Raises ApiError, whatever goes wrong."""
+    def _run_guarded(self, path: str, function: Callable[[], ResponseBody]) -> ResponseBody:
+        """Run a function, turn any error into a VertexError, and close this thread's database connection."""
         try:
-            return act()
-        except (ApiError, NodeError) as error:
-            refused = ApiError.of(error)
-            if refused.err_type == INTERNAL_PROBLEM:
-                log.error("event=internal_problem path=%s detail=%s", path, refused.message)
-            raise refused from None
+            return function()
+        except (VertexError, NodeError) as error:
+            api_error = VertexError.from_error(error)
+            if api_error.err_type == INTERNAL_PROBLEM:
+                log.error("event=internal_problem path=%s detail=%s", path, api_error.message)
+            raise api_error from None
         except Exception as error:
             log.exception("event=crash path=%s error=%s", path, type(error).__name__)
-            raise ApiError(INTERNAL_PROBLEM, "the node's log says more") from None
+            raise VertexError(INTERNAL_PROBLEM, "the node's log says more") from None
         finally:
             self._service.database.close()
 
-    def _caller(self, access: Access, key: str) -> Caller:
-        if access is Access.PUBLIC:
-            return Caller("")
-        # The vendor's clients send the key alone; others expect to write Bearer before it.
+    def _authenticate(self, endpoint: VertexEndpoint, api_key: str) -> VertexCaller:
+        """Return the caller if the API key has the endpoint's access level. Raises VertexError."""
+        if endpoint.access is AccessLevel.PUBLIC:
+            return VertexCaller("")
+        # Sodot's clients send the bare key, and other clients put "Bearer" before it.
         caller = self._service.users.authenticate(
-            key.removeprefix("Bearer ").strip(), self._service.store.now()
+            api_key.removeprefix("Bearer ").strip(), self._service.store.now()
         )
         if caller is None:
-            raise ApiError(ACCESS_DENIED, "the AUTHORIZATION header holds no valid API key")
-        if access is Access.ADMIN and not caller.is_admin:
-            raise ApiError("you_have_to_be_admin", "this needs the admin's key")
-        if access is Access.USER and caller.is_admin:
-            raise ApiError(ACCESS_DENIED, "this needs a user's API key, not the admin's")
+            raise VertexError(ACCESS_DENIED, "the AUTHORIZATION header holds no valid API key")
+        if endpoint.access is AccessLevel.ADMIN and not caller.is_admin:
+            raise VertexError("you_have_to_be_admin", "this needs the admin's key")
+        if endpoint.access is AccessLevel.USER and caller.is_admin:
+            raise VertexError(ACCESS_DENIED, "this needs a user's API key, not the admin's")
         return caller
 
 
-def _given(endpoint: Endpoint, request: Request, data: bytes) -> dict[str, Any]:
-    """Query, body and path together: clients differ in where they put what. Raises ApiError."""
+def _raw_params(endpoint: VertexEndpoint, request: Request, data: bytes) -> dict[str, Any]:
+    """Merge query, body and path, because clients differ in where they put a value. Raises VertexError."""
     try:
-        body = parse_json(data, max_bytes=MAX_BODY) if data.strip() else {}
+        body = parse_json(data, max_bytes=MAX_BODY_BYTES) if data.strip() else {}
     except CanonicalError as error:
         raise bad_params(error.field or "body", error.message) from None
     if not isinstance(body, dict):
         raise bad_params("body", "must be an object")
-    # What is given twice is a list, and refused where there can be one value only.
+    # A repeated parameter becomes a comma-separated list, which is refused where only one value is allowed.
     query = {name: ",".join(request.query_params.getlist(name)) for name in request.query_params}
-    if endpoint.access is not Access.ADMIN:
-        # Clients also write there what only a gateway before the node reads.
-        known = {name for field in endpoint.fields for name in field.names}
-        query = {name: value for name, value in query.items() if name in known}
+    if endpoint.access is not AccessLevel.ADMIN:
+        # Some clients add query parameters that only a gateway in front of the node reads.
+        query = {name: value for name, value in query.items() if name in endpoint.params.accepted_names()}
     return {**query, **body, **request.path_params}
 
 
-def _respond(answer: Answer, status: int = 200) -> Response:
-    if isinstance(answer, str):
-        return PlainTextResponse(answer, status, _HEADERS)
-    content = json.dumps(answer, separators=(",", ":"))
-    return Response(content, status, _HEADERS, "application/json")
+def _http_response(body: ResponseBody, status: int = 200) -> Response:
+    if isinstance(body, str):
+        return PlainTextResponse(body, status, _RESPONSE_HEADERS)
+    return Response(json.dumps(body, separators=(",", ":")), status, _RESPONSE_HEADERS, "application/json")
+
+
+def _error_response(error: VertexError) -> Response:
+    return _http_response(error.to_json(), error.status)
 
 
 async def _not_found(request: Request, error: Exception) -> Response:
-    # Five statuses exist here: a method that a path does not have is a path that does not exist.
+    # Sodot's API has only five statuses, so an unsupported method gets 404 instead of 405.
     phrase = HTTPStatus(error.status_code).phrase if isinstance(error, HTTPException) else ""
-    refused = ApiError(NOT_FOUND, f"{request.method} of this path: {phrase}")
-    return _respond(refused.to_json(), refused.status)
+    return _error_response(VertexError(NOT_FOUND, f"{request.method} of this path: {phrase}"))
 
 
-async def _crashed(request: Request, error: Exception) -> Response:
-    refused = ApiError(INTERNAL_PROBLEM, "the node's log says more")
-    return _respond(refused.to_json(), refused.status)
+async def _internal_error(request: Request, error: Exception) -> Response:
+    return _error_response(VertexError(INTERNAL_PROBLEM, "the node's log says more"))

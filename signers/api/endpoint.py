@@ -1,71 +1,83 @@
-"""What an endpoint is: the one description from which it is routed, read and documented."""
+"""The definition of an endpoint, from which it is routed, validated and documented.
 
-from collections.abc import Callable, Mapping
+A handler is a function `(request, params)`. The annotation of `params` declares the endpoint's parameters.
+The first line of the handler's docstring is published as the summary in the OpenAPI document.
+"""
+
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, TypeAlias
 
-from signers.api.fields import Field
-from signers.api.schemes import ECDSA, Scheme
-from signers.api.service import Service
-from signers.api.users import Caller
+from signers.api.params import VertexParams
+from signers.api.schemes import ECDSA, VertexScheme
+from signers.api.service import VertexService
+from signers.api.users import VertexCaller
+from signers.local.keys import LocalKey, unknown_key
 
-Answer: TypeAlias = Any  # a JSON value, or text that is sent as it is
+ResponseBody: TypeAlias = Any  # A JSON value, or a string that is sent as plain text.
 
 
-class Access(Enum):
-    """Who may call."""
+class AccessLevel(Enum):
+    """The kind of API key that an endpoint requires."""
 
     PUBLIC = "public"
     USER = "user"
     ADMIN = "admin"
-    EITHER = "either"
+    USER_OR_ADMIN = "user_or_admin"
 
 
 @dataclass(frozen=True)
-class Call:
-    """One call: parameters are read and checked; caller is one that `access` asks for."""
+class VertexRequest:
+    """The context of an authenticated request. `scheme` is the signature scheme in its path, if any."""
 
-    service: Service
-    parameters: Mapping[str, Any]
-    caller: Caller
-    scheme: Scheme = ECDSA
+    service: VertexService
+    caller: VertexCaller
+    scheme: VertexScheme = ECDSA
 
-    def __getitem__(self, name: str) -> Any:
-        return self.parameters[name]
+    def get_key(self, key_id: str) -> LocalKey:
+        """Return a key of the caller. Raises NodeError unknown_key, also for another user or scheme."""
+        key = self.service.keys.get(key_id)
+        if (key.owner, key.role) != (self.caller.user_id, self.scheme.name):
+            raise unknown_key()
+        return key
+
+
+EndpointHandler: TypeAlias = Callable[[VertexRequest, Any], ResponseBody]
 
 
 @dataclass(frozen=True)
-class Endpoint:
-    """methods: GET where the vendor has it, each that changes something with a POST beside it; answer: an
-    example."""
+class VertexEndpoint:
+    """An endpoint of the API. The OpenAPI schema of its response is inferred from `example`.
+
+    An endpoint that changes something accepts GET only where Sodot's API does, and then accepts POST too.
+    """
 
     methods: tuple[str, ...]
     path: str
-    summary: str
-    act: Callable[[Call], Answer]
-    fields: tuple[Field, ...] = ()
-    access: Access = Access.USER
-    scheme: Scheme | None = None
-    answer: Answer = field(default_factory=dict)
+    handler: EndpointHandler
+    params: type[VertexParams]
+    access: AccessLevel = AccessLevel.USER
+    scheme: VertexScheme | None = None
+    example: ResponseBody = field(default_factory=dict)
 
 
-def described(
-    scheme: Scheme | None = None, *, access: Access = Access.USER, under: str = ""
-) -> Callable[..., Endpoint]:
-    """Makes endpoints below one path; the summary is the first line of the function's docstring."""
-    prefix = f"/{scheme.name}/" if scheme else under
+def endpoint_factory(
+    scheme: VertexScheme | None = None, *, access: AccessLevel = AccessLevel.USER, prefix: str = "/"
+) -> Callable[..., VertexEndpoint]:
+    """Return a function that defines endpoints with a common access level, below a scheme or a prefix."""
+    prefix = f"/{scheme.name}/" if scheme else prefix
 
-    def at(
+    def route(
         methods: str,
         path: str,
-        act: Callable[[Call], Answer],
-        *fields: Field,
-        answer: Answer = None,
-    ) -> Endpoint:
-        summary = (act.__doc__ or "").partition("\n")[0]
-        return Endpoint(
-            tuple(methods.split()), prefix + path, summary, act, fields, access, scheme, answer or {}
+        handler: EndpointHandler,
+        example: ResponseBody = None,
+        params: type[VertexParams] | None = None,
+    ) -> VertexEndpoint:
+        params = params or handler.__annotations__["params"]
+        return VertexEndpoint(
+            tuple(methods.split()), prefix + path, handler, params, access, scheme, example or {}
         )
 
-    return at
+    return route

@@ -1,8 +1,8 @@
-"""The vendor's error model: a closed list of types, and five statuses."""
+"""The error model of Sodot's API: a fixed list of error types, and five HTTP statuses."""
 
 from signers.errors import NodeError
 
-BAD_REQUEST = (
+BAD_REQUEST_TYPES = (
     "already_performed_keygen",
     "api_key_not_found",
     "bad_n_and_t_params",
@@ -27,10 +27,10 @@ BAD_REQUEST = (
     "you_have_to_be_admin",
 )
 ACCESS_DENIED, NOT_FOUND, INTERNAL_PROBLEM = "access_denied", "not_found", "internal_problem"
-_STATUS = {ACCESS_DENIED: 401, NOT_FOUND: 404, INTERNAL_PROBLEM: 500}
+_STATUS_BY_TYPE = {ACCESS_DENIED: 401, NOT_FOUND: 404, INTERNAL_PROBLEM: 500}
 
-# What the node's own errors are called here; a ceremony that failed is `executor_result`.
-_NAMES = {
+# Any other node error, such as a failed ceremony, becomes `executor_result`.
+_TYPE_BY_NODE_CODE = {
     "unknown_key": "key_id_not_exists",
     "no_share": "key_operation_before_keygen",
     "has_share": "already_performed_keygen",
@@ -39,8 +39,8 @@ _NAMES = {
 }
 
 
-class ApiError(Exception):
-    """err_type: one of the lists above; the message is for people and holds no secret."""
+class VertexError(Exception):
+    """An error response. `err_type` is one of the types above; `message` is for people and has no secret."""
 
     def __init__(self, err_type: str, message: str) -> None:
         super().__init__(message)
@@ -48,19 +48,20 @@ class ApiError(Exception):
 
     @property
     def status(self) -> int:
-        return _STATUS.get(self.err_type, 400)
+        return _STATUS_BY_TYPE.get(self.err_type, 400)
 
     def to_json(self) -> dict[str, str]:
         return {"err_msg": self.message, "err_type": self.err_type}
 
     @classmethod
-    def of(cls, error: "ApiError | NodeError") -> "ApiError":
-        """A node's error by the vendor's names; the node's own code stays in the message."""
-        if isinstance(error, ApiError):
+    def from_error(cls, error: "VertexError | NodeError") -> "VertexError":
+        """Translate a node error to Sodot's error types. The node's own code stays in the message."""
+        if isinstance(error, VertexError):
             return error
-        sealed = INTERNAL_PROBLEM if error.code.startswith("sealed_") else "executor_result"
-        return cls(_NAMES.get(error.code, sealed), f"{error.code}: {error.message}")
+        default_type = INTERNAL_PROBLEM if error.code.startswith("sealed_") else "executor_result"
+        return cls(_TYPE_BY_NODE_CODE.get(error.code, default_type), f"{error.code}: {error.message}")
 
 
-def bad_params(name: str, message: str) -> ApiError:
-    return ApiError("bad_request_params", f"{name}: {message}")
+def bad_params(name: str, message: str) -> VertexError:
+    """Return the error for an invalid request parameter."""
+    return VertexError("bad_request_params", f"{name}: {message}")

@@ -1,84 +1,76 @@
-"""The OpenAPI document, made from the same descriptions by which calls are routed and read."""
+"""The OpenAPI document, generated from the same endpoint definitions that route and validate requests."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Any
 
 from signers import __version__
-from signers.api.endpoint import Access, Answer, Endpoint
-from signers.api.errors import ACCESS_DENIED, BAD_REQUEST, INTERNAL_PROBLEM, NOT_FOUND
-from signers.api.fields import Field
+from signers.api.endpoint import AccessLevel, ResponseBody, VertexEndpoint
+from signers.api.errors import ACCESS_DENIED, BAD_REQUEST_TYPES, INTERNAL_PROBLEM, NOT_FOUND
 
-_ERRORS = {"400": BAD_REQUEST, "401": (ACCESS_DENIED,), "404": (NOT_FOUND,), "500": (INTERNAL_PROBLEM,)}
+_ERROR_TYPES = {
+    "400": BAD_REQUEST_TYPES,
+    "401": (ACCESS_DENIED,),
+    "404": (NOT_FOUND,),
+    "500": (INTERNAL_PROBLEM,),
+}
 
 
-def document(endpoints: Iterable[Endpoint]) -> dict[str, Any]:
-    """OpenAPI 3.1."""
+def build_document(endpoints: Iterable[VertexEndpoint]) -> dict[str, Any]:
+    """Return the OpenAPI 3.1 document of the endpoints."""
     paths: dict[str, dict[str, Any]] = {}
     for endpoint in endpoints:
         for method in endpoint.methods:
             paths.setdefault(endpoint.path, {})[method.lower()] = _operation(endpoint, method)
-    key = {"type": "apiKey", "in": "header", "name": "AUTHORIZATION"}
+    api_key = {"type": "apiKey", "in": "header", "name": "AUTHORIZATION"}
     return {
         "openapi": "3.1.0",
         "info": {"title": "Quorate signer node", "version": __version__},
         "paths": paths,
-        "components": {"securitySchemes": {"api_key": key}},
+        "components": {"securitySchemes": {"api_key": api_key}},
     }
 
 
-def _operation(endpoint: Endpoint, method: str) -> dict[str, Any]:
-    in_path = [field for field in endpoint.fields if f"{{{field.name}}}" in endpoint.path]
-    others = [field for field in endpoint.fields if field not in in_path]
-    # The vendor's DELETE calls have a body too.
-    in_query, in_body = (others, []) if method == "GET" else ([], others)
-    responses = {status: _error(types) for status, types in _ERRORS.items()}
+def _operation(endpoint: VertexEndpoint, method: str) -> dict[str, Any]:
+    """Return the OpenAPI operation object for one method of an endpoint."""
+    parameters = []
+    body: dict[str, Any] = {"type": "object", "properties": {}, "required": []}
+    for name, param in endpoint.params.types().items():
+        aliases = {"description": f"Also read as {', '.join(param.aliases)}."} if param.aliases else {}
+        schema, required = {**param.schema, **aliases}, not hasattr(endpoint.params, name)
+        in_path = f"{{{name}}}" in endpoint.path
+        if in_path or method == "GET":
+            location = "path" if in_path else "query"
+            parameters.append({"name": name, "in": location, "required": required, "schema": schema})
+        else:  # Sodot's DELETE requests have a body too.
+            body["properties"][name] = schema
+            body["required"] += [name] if required else []
+    errors = {status: _error_response(types) for status, types in _ERROR_TYPES.items()}
     operation: dict[str, Any] = {
-        "summary": endpoint.summary,
+        "summary": (endpoint.handler.__doc__ or "").partition("\n")[0],
         "operationId": f"{method.lower()}{endpoint.path}".translate(str.maketrans("/-{}", "____")),
-        "parameters": [_parameter(field, "path") for field in in_path]
-        + [_parameter(field, "query") for field in in_query],
-        "responses": {"200": _answer("The result", endpoint.answer), **responses},
-        "security": [] if endpoint.access is Access.PUBLIC else [{"api_key": []}],
+        "parameters": parameters,
+        "responses": {"200": _success_response(endpoint.example), **errors},
+        "security": [] if endpoint.access is AccessLevel.PUBLIC else [{"api_key": []}],
     }
-    if in_body:
-        content = {"application/json": {"schema": _body(in_body)}}
-        operation["requestBody"] = {"required": True, "content": content}
+    if body["properties"]:
+        operation["requestBody"] = {"required": True, "content": {"application/json": {"schema": body}}}
     return operation
 
 
-def _parameter(field: Field, place: str) -> dict[str, Any]:
-    return {"name": field.name, "in": place, "required": field.required, "schema": _field_schema(field)}
-
-
-def _body(fields: Iterable[Field]) -> dict[str, Any]:
-    listed = list(fields)
-    return {
-        "type": "object",
-        "properties": {field.name: _field_schema(field) for field in listed},
-        "required": [field.name for field in listed if field.required],
-    }
-
-
-def _field_schema(field: Field) -> Mapping[str, Any]:
-    if not field.aliases:
-        return field.schema
-    return {**field.schema, "description": f"Also read as {', '.join(field.aliases)}."}
-
-
-def _answer(description: str, example: Answer) -> dict[str, Any]:
+def _success_response(example: ResponseBody) -> dict[str, Any]:
     media_type = "text/plain" if isinstance(example, str) else "application/json"
-    return {"description": description, "content": {media_type: {"schema": _schema(example)}}}
+    return {"description": "The result", "content": {media_type: {"schema": _infer_schema(example)}}}
 
 
-def _schema(example: Answer) -> dict[str, Any]:
+def _infer_schema(example: ResponseBody) -> dict[str, Any]:
     if isinstance(example, dict):
-        return {"type": "object", "properties": {name: _schema(value) for name, value in example.items()}}
+        return {"type": "object", "properties": {key: _infer_schema(item) for key, item in example.items()}}
     if isinstance(example, list):
-        return {"type": "array", "items": _schema(example[0])}
+        return {"type": "array", "items": _infer_schema(example[0])}
     return {"type": {str: "string", int: "integer"}[type(example)]}
 
 
-def _error(types: tuple[str, ...]) -> dict[str, Any]:
+def _error_response(types: tuple[str, ...]) -> dict[str, Any]:
     properties = {"err_msg": {"type": "string"}, "err_type": {"type": "string", "enum": list(types)}}
     schema = {"type": "object", "properties": properties, "required": ["err_msg", "err_type"]}
     return {"description": "Refused", "content": {"application/json": {"schema": schema}}}

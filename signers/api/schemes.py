@@ -1,4 +1,4 @@
-"""The three schemes as the vendor's API names them."""
+"""The three signature schemes, with the names and the encodings of keys and signatures in Sodot's API."""
 
 from dataclasses import dataclass
 
@@ -18,8 +18,11 @@ from wire import batch, schemes
 
 
 @dataclass(frozen=True)
-class Scheme:
-    """name: in paths, and the role of its keys; label: in the admin's list of keys."""
+class VertexScheme:
+    """A signature scheme.
+
+    `name` is used in URL paths and as the role of its keys. `label` is used in the admin's list of keys.
+    """
 
     name: str
     label: str
@@ -32,19 +35,21 @@ class Scheme:
     def curve(self) -> str:
         return PROTOCOLS[self.protocol].curve
 
-    def public_key(self, statement: Statement, path: tuple[int, ...], tweaks: tuple[Tweak, ...]) -> bytes:
-        """The encoded public key at a path: BIP340's with its sign byte."""
+    def derive_public_key(
+        self, statement: Statement, path: tuple[int, ...], tweaks: tuple[Tweak, ...]
+    ) -> bytes:
+        """Return the encoded public key at a path. A BIP340 key still has its sign byte."""
         key, _ = derive(statement, curve_named(self.curve), path)
         return bip445.tweaked_key(key.encoded, tweaks).Q.encoded if tweaks else key.encoded
 
-    def show_public_key(self, key: bytes) -> dict[str, str]:
-        """ECDSA: SEC 1, compressed and uncompressed; else `pubkey`, x-only for BIP340."""
+    def serialize_public_key(self, key: bytes) -> dict[str, str]:
+        """Return both SEC 1 encodings for ECDSA, and otherwise `pubkey`, which is x-only for BIP340."""
         if self is ECDSA:
-            return {"compressed": key.hex(), "uncompressed": uncompressed(key).hex()}
+            return {"compressed": key.hex(), "uncompressed": decompress_public_key(key).hex()}
         return {"pubkey": (key if self is ED25519 else key[1:]).hex()}
 
-    def show_signature(self, signature: Signature) -> dict[str, str | int]:
-        """ECDSA: r, s, DER and recovery id v; else the 64 bytes."""
+    def serialize_signature(self, signature: Signature) -> dict[str, str | int]:
+        """Return r, s, DER and the recovery id v for ECDSA, and otherwise the 64-byte signature."""
         if self is not ECDSA:
             return {"signature": signature.signature.hex()}
         r, s = signature.signature[:32], signature.signature[32:]
@@ -53,28 +58,33 @@ class Scheme:
 
 
 ECDSA, ED25519, BIP340 = (
-    Scheme(schemes.ECDSA, "Ecdsa"),
-    Scheme(schemes.ED25519, "Ed25519"),
-    Scheme(schemes.BIP340, "BIP340"),
+    VertexScheme(schemes.ECDSA, "Ecdsa"),
+    VertexScheme(schemes.ED25519, "Ed25519"),
+    VertexScheme(schemes.BIP340, "BIP340"),
 )
 SCHEMES = (ECDSA, ED25519, BIP340)
 
 
-def uncompressed(key: bytes) -> bytes:
-    """A point of secp256k1 with both coordinates (SEC 1, 2.3.3), 65 bytes."""
+def decompress_public_key(key: bytes) -> bytes:
+    """Return the 65-byte uncompressed encoding of a secp256k1 point (SEC 1, 2.3.3)."""
     return PublicKey(key).format(compressed=False)
 
 
-def read_private_key(scheme: Scheme, text: str) -> bytes:
-    """The scalar behind a private key; of Ed25519, hex digits are the scalar itself.
+def taproot_tweaks(scalar: bytes | None) -> tuple[Tweak, ...]:
+    """Return the x-only tweak that Taproot applies to an output key (BIP 341), or no tweak for None."""
+    return (Tweak(scalar, x_only=True),) if scalar is not None else ()
 
-    Raises ApiError bad_request_params, which never quotes it.
+
+def parse_private_key(scheme: VertexScheme, text: str) -> bytes:
+    """Return the scalar of a private key. For Ed25519, hex digits are the scalar itself and not a seed.
+
+    Raises VertexError bad_request_params, whose message never quotes the key.
     """
     try:
         key = private_keys.read_private_key(text, scheme.curve, ed25519_hex=SCALAR)
     except NodeError as error:
         raise bad_params("private_key", error.message) from None
     if key.chain_code:
-        # Ceremonies in rooms make a chain code of their own.
+        # A ceremony in a room generates its own chain code, so the child keys would differ.
         raise bad_params("private_key", f"is {key.form}, whose other keys would be lost: give the key alone")
     return key.secret

@@ -1,4 +1,4 @@
-"""The API as a process: one per node, beside the one that talks to the coordinator."""
+"""The API's server process. A node runs at most one, next to the process that talks to the coordinator."""
 
 import logging
 import os
@@ -11,8 +11,8 @@ from threading import Thread
 import uvicorn
 
 import product
-from signers.api.app import Api
-from signers.api.service import Service
+from signers.api.app import VertexApp
+from signers.api.service import VertexService
 from signers.coordinator.transport import is_loopback
 from signers.errors import NodeError
 from signers.operate import log_to_stderr
@@ -20,45 +20,53 @@ from signers.store.database import API, Database, TakenOver
 
 log = logging.getLogger("quorate.api")
 
-_EVERY_S = 10.0
+_RESUME_INTERVAL_S = 10.0
 
 
-def serve(service: Service, place: Database, host: str, port: int, tls: tuple[Path, Path] | None) -> None:
-    """Serve until stopped. place: a connection for the lock; tls: certificate chain and key, PEM.
+def serve(
+    service: VertexService, lock_database: Database, host: str, port: int, tls: tuple[Path, Path] | None
+) -> None:
+    """Serve the API until the process is stopped.
 
-    Raises NodeError already_running; tls_required for an address that others can reach without it.
+    `lock_database` is the connection that holds the process lock. `tls` is the certificate chain and its key,
+    as PEM files. Raises NodeError already_running, or tls_required for a non-loopback host without TLS.
     """
     if tls is None and not is_loopback(f"http://{host}"):
         raise NodeError("tls_required", "without a certificate the API serves this machine only")
     log_to_stderr()
-    if not place.lock(API):
+    if not lock_database.lock(API):
         raise NodeError("already_running", "another process serves this node's API")
-    Thread(target=_resume, args=(service, place, time.sleep), daemon=True).start()
+    Thread(target=_resume_ceremonies_forever, args=(service, lock_database, time.sleep), daemon=True).start()
     certificate, key = tls or (None, None)
     uvicorn.run(
-        Api(service).application(),
+        VertexApp(service).asgi_app(),
         host=host,
         port=port,
         ssl_certfile=certificate,
         ssl_keyfile=key,
         log_config=None,
-        # Paths of the vendor's API carry ids, and queries names.
+        # An access log would contain the ids in paths and the names in query strings.
         access_log=False,
         timeout_graceful_shutdown=2,
         timeout_keep_alive=product.KEEP_ALIVE_S,
     )
 
 
-def _resume(service: Service, place: Database, pause: Callable[[float], None]) -> None:
-    """Finish what a crash or a lost message has cut off, for as long as the process lives."""
+def _resume_ceremonies_forever(
+    service: VertexService, lock_database: Database, sleep: Callable[[float], None]
+) -> None:
+    """Periodically finish ceremonies that a crash or a lost message interrupted.
+
+    Stop the process if another process has taken over the lock.
+    """
     while True:
         try:
-            place.hold()
-            service.ceremonies.resume_all(service.relay_at)
+            lock_database.hold()
+            service.ceremonies.resume_all(service.relay_client)
         except TakenOver as error:
             log.error("event=stopped code=%s detail=%s", error.code, error.message)
             os.kill(os.getpid(), signal.SIGTERM)
             return
         except NodeError as error:
             log.error("event=resume_failed code=%s detail=%s", error.code, error.message)
-        pause(_EVERY_S)
+        sleep(_RESUME_INTERVAL_S)

@@ -1,17 +1,16 @@
-"""What the API's calls work with: the node's local keys, its users, policies and relays."""
+"""The state that all handlers of the API share: the node's local keys, users, policies and relay clients."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any
 
 from signers.api.errors import bad_params
-from signers.api.policies import Policies
-from signers.api.rule_server import RuleServers
-from signers.api.rules import Act
-from signers.api.schemes import Scheme
-from signers.api.settings import Settings
-from signers.api.users import Caller, Users
+from signers.api.policies import VertexPolicyStore
+from signers.api.rule_server_client import RuleServerClient
+from signers.api.rules import KeyUse
+from signers.api.settings import VertexSettings
+from signers.api.users import VertexCaller, VertexUserStore
 from signers.local.ceremonies import RoomCeremonies
-from signers.local.keys import Keys, LocalKey, unknown_key
+from signers.local.keys import Keys, LocalKey
 from signers.local.meeting import Meeting
 from signers.local.relay import HttpRelay
 from signers.store.database import Database, PerThread
@@ -21,13 +20,13 @@ from signers.store.store import Store
 DOMAIN = "local"
 
 
-class Service:
-    """One node's API, safe for several threads. connect: opens the node's database.
+class VertexService:
+    """The thread-safe state of a node's API. Each thread opens its own database connection with `connect`.
 
-    Raises NodeError (see Keyring.unlock).
+    The constructor raises NodeError if the secret does not unlock the node's data key.
     """
 
-    def __init__(self, connect: Callable[[], Database], secret: Secret, settings: Settings) -> None:
+    def __init__(self, connect: Callable[[], Database], secret: Secret, settings: VertexSettings) -> None:
         self.settings = settings
         self.database = PerThread(connect)
         self.store = Store(self.database)
@@ -35,40 +34,39 @@ class Service:
         self.node_id = self.store.card().node_id
         self.keys = Keys(self.database, self.data_key, domain=DOMAIN, holder=self.node_id)
         self.ceremonies = RoomCeremonies(self.keys, self.store.now, allow_single=settings.single_holder)
-        self.users = Users(self.database, self.data_key)
-        self.rule_servers = RuleServers(self.store, self.data_key, self.node_id)
-        self.policies = Policies(self.database, self.rule_servers)
+        self.users = VertexUserStore(self.database, self.data_key)
+        self.rule_client = RuleServerClient(self.store, self.data_key, self.node_id)
+        self.policies = VertexPolicyStore(self.database, self.rule_client)
         self._relays: dict[str, HttpRelay] = {}
 
-    def key(self, caller: Caller, scheme: Scheme, key_id: str) -> LocalKey:
-        """A key of the caller's. Raises NodeError unknown_key, also for others' keys and other schemes'."""
-        key = self.keys.get(key_id)
-        if (key.owner, key.role) != (caller.user_id, scheme.name):
-            raise unknown_key()
-        return key
+    def authorize(self, caller: VertexCaller, action: str, key: LocalKey, **details: Any) -> None:
+        """Raise VertexError policy_validation_failed unless the API key and the policy allow the action.
 
-    def allow(self, caller: Caller, action: str, key: LocalKey, **facts: Any) -> None:
-        """Raises ApiError policy_validation_failed unless the API key and the policy let the caller act."""
-        caller.require(action)
-        act = Act(action, key.role, key.party_id, self.store.now(), **facts)
-        self.policies.check(key.owner, act)
+        `details` are the optional fields of KeyUse.
+        """
+        caller.require_right(action)
+        use = KeyUse(action, key.role, key.party_id, self.store.now(), **details)
+        self.policies.enforce(key.owner, use)
 
-    def relay(self, address: str | None) -> HttpRelay:
-        """The node's relay, or an allowed one that the call names. Raises ApiError bad_request_params."""
-        url = self.settings.relay if address is None else self.settings.relay_at(address)
+    def allowed_relay(self, address: str | None) -> HttpRelay:
+        """Return the relay at an address, or the node's default relay for None.
+
+        Raises VertexError bad_request_params if api.toml does not list the address.
+        """
+        url = self.settings.relay if address is None else self.settings.resolve_relay(address)
         if url is None:
             raise bad_params("relay_address", "is none that this node's operator allows")
-        return self.relay_at(url)
+        return self.relay_client(url)
 
-    def relay_at(self, url: str) -> HttpRelay:
+    def relay_client(self, url: str) -> HttpRelay:
+        """Return the cached client of a relay. Only the default relay receives the relay token."""
         token = self.settings.relay_token if url == self.settings.relay else ""
         return self._relays.setdefault(url, HttpRelay(url, token))
 
-    def meeting(self, parameters: Mapping[str, Any]) -> Meeting:
-        """Where a call wants to meet the others."""
-        relay = self.relay(parameters["relay_address"])
-        return Meeting(relay, parameters["room_uuid"], self.settings.patience)
+    def room(self, relay_address: str | None, room_id: str) -> Meeting:
+        """Return the room on an allowed relay in which a ceremony runs, with the ceremony's timeout."""
+        return Meeting(self.allowed_relay(relay_address), room_id, self.settings.patience)
 
-    def note(self, code: str, message: str) -> None:
-        """Write down what the node's operator should be able to look up."""
+    def log_event(self, code: str, message: str) -> None:
+        """Write an event to the node's log, where the operator can look it up."""
         self.store.log(f"api_{code}", message)

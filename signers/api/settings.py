@@ -1,14 +1,15 @@
-"""DIR/api.toml: that the node has an API, and what its operator allows there.
+"""The settings file api.toml in the node's state directory. The API is enabled only if the file exists.
 
 - `version`: 1.
-- `relay`: address of the relay where rooms are made; `relay_token`: what it asks for.
-- `other_relays`: addresses that a call may name in `relay_address`; default none.
-- `rights`: what a new API key may do unless told otherwise; default sign, refresh, reshare.
-- `rule_servers`: addresses below which policy rules may call; default none.
-- `bare_digests`: true also signs digests, and messages that hide one (R18); default false.
-- `share_backup`: "off" (default), "encrypted" for this node alone, or "plaintext".
-- `single_holder`: true allows a threshold of 1; default false.
-- `max_batch`: messages in one call, at most 64; `patience`: seconds that a ceremony may take, default 60.
+- `relay`: the URL of the relay that hosts rooms. `relay_token`: the token that it requires to create a room.
+- `other_relays`: the relays that a request may name in `relay_address`. Default: none.
+- `rights`: the default rights of a new API key. Default: sign, refresh and reshare.
+- `rule_servers`: the URL prefixes that external rules may call. Default: none.
+- `bare_digests`: true allows blind signing of digests and of messages that hide one (R18). Default: false.
+- `share_backup`: "off" (default), "encrypted" (restorable only on this node) or "plaintext".
+- `single_holder`: true allows a threshold of 1. Default: false.
+- `max_batch`: the most messages in one request, up to 64.
+- `patience`: the timeout of a ceremony in seconds. Default: 60.
 """
 
 from dataclasses import dataclass
@@ -25,15 +26,15 @@ from wire.record import Form, integer, text
 API_FILE = "api.toml"
 SIGN, REFRESH, RESHARE, IMPORT, EXPORT = RIGHTS = ("sign", "refresh", "reshare", "import", "export")
 OFF, ENCRYPTED, PLAINTEXT = "off", "encrypted", "plaintext"
-_PORTS = {"http": 80, "https": 443}
+_DEFAULT_PORTS = {"http": 80, "https": 443}
 _Urls = Annotated[
     tuple[str, ...], Form(lambda fields, name: tuple(map(check_url, texts().read(fields, name))))
 ]
 
 
 @dataclass(frozen=True)
-class Settings(Table):
-    """See the module."""
+class VertexSettings(Table):
+    """The contents of api.toml. The attributes are named after its keys, which are described above."""
 
     relay: Annotated[str, Form(lambda fields, name: check_url(fields.text(name)))]
     relay_token: Annotated[str, text(max_length=MAX_FILE_BYTES, empty=True)] = ""
@@ -46,28 +47,32 @@ class Settings(Table):
     max_batch: Annotated[int, integer(low=1, high=MAX_ITEMS)] = MAX_ITEMS
     patience: Annotated[int, integer(low=1, high=600)] = 60
 
-    def relay_at(self, address: str) -> str | None:
-        """The allowed relay at `host:port`, or `host` with the usual port; None if there is none."""
+    def resolve_relay(self, address: str) -> str | None:
+        """Return the URL of the allowed relay at `host:port` or at `host` with the default port, or None."""
         for url in (self.relay, *self.other_relays):
             parts = urlsplit(url)
             host = f"[{parts.hostname}]" if ":" in (parts.hostname or "") else parts.hostname
-            usual = _PORTS[parts.scheme]
-            names = {f"{host}:{parts.port or usual}"} | ({host} if parts.port in (None, usual) else set())
+            default_port = _DEFAULT_PORTS[parts.scheme]
+            names = {f"{host}:{parts.port or default_port}"} | (
+                {host} if parts.port in (None, default_port) else set()
+            )
             if address.lower() in names:
                 return url
         return None
 
     def allows_rule_server(self, url: str) -> bool:
-        """Whether policy rules may call this address: it begins like an allowed one, and hides no other."""
+        """Return whether a URL is below an allowed prefix, without credentials, a fragment or ".."."""
         parts = urlsplit(url)
-        plain = not (parts.username or parts.password or parts.fragment) and ".." not in parts.path
-        allowed = (each.rstrip("/") for each in self.rule_servers)
-        return plain and any(url == each or url.startswith((f"{each}/", f"{each}?")) for each in allowed)
+        is_simple = not (parts.username or parts.password or parts.fragment) and ".." not in parts.path
+        prefixes = (prefix.rstrip("/") for prefix in self.rule_servers)
+        return is_simple and any(
+            url == prefix or url.startswith((f"{prefix}/", f"{prefix}?")) for prefix in prefixes
+        )
 
 
-def load_settings(state_dir: Path) -> Settings:
-    """Raises NodeError api_disabled where there is no file, bad_policy naming the entry."""
-    settings = read_toml(state_dir / API_FILE, Settings)
+def load_settings(state_dir: Path) -> VertexSettings:
+    """Read api.toml. Raises NodeError api_disabled if it is missing, or bad_policy for an invalid entry."""
+    settings = read_toml(state_dir / API_FILE, VertexSettings)
     if settings is None:
         raise NodeError("api_disabled", f"this node has no API: `api enable` writes {API_FILE}")
     return settings

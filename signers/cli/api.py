@@ -7,9 +7,9 @@ from typing import BinaryIO
 import click
 
 from signers.api.server import serve
-from signers.api.service import Service
+from signers.api.service import VertexService
 from signers.api.settings import API_FILE, load_settings
-from signers.api.users import Users
+from signers.api.users import VertexUserStore
 from signers.cli.context import Context, pass_context
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError
@@ -49,7 +49,7 @@ def enable(context: Context, relay: str, relay_token_file: BinaryIO | None) -> N
             raise NodeError("bad_token", "the relay's token has characters that no token has")
         lines.append(f'relay_token = "{relay_token}"')
     with context.node() as node:
-        key = Users(node.store.database, node.data_key).new_admin_key()
+        key = VertexUserStore(node.store.database, node.data_key).rotate_admin_key()
         path.write_text("\n".join(lines) + "\n")
         path.chmod(0o600)
     click.echo(f"admin key: {key}")
@@ -63,7 +63,7 @@ def admin_key(context: Context) -> None:
     The new key is shown only once, and the previous key stops working.
     """
     with context.node() as node:
-        click.echo(f"admin key: {Users(node.store.database, node.data_key).new_admin_key()}")
+        click.echo(f"admin key: {VertexUserStore(node.store.database, node.data_key).rotate_admin_key()}")
 
 
 @api.command("serve")
@@ -85,7 +85,7 @@ def serve_command(
     with context.store() as store:
         store.card()
         hold = store.database.hold
-        service = Service(
+        service = VertexService(
             lambda: open_database(context.state, context.database, hold), context.secret(store), settings
         )
         serve(service, store.database, host, port, tls)

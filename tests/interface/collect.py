@@ -76,9 +76,9 @@ def routes(resolver=None, prefix="/", namespace=""):
 
 
 def vertex_routes():
-    from signers.api.app import Api
+    from signers.api.app import VertexApp
 
-    for endpoint in Api(None).endpoints:
+    for endpoint in VertexApp(None).endpoints:
         yield from (f"vertex-route {endpoint.path} {method}" for method in endpoint.methods)
 
 

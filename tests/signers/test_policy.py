@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from mpc.signing import Tweak
-from signers.api.settings import Settings
+from signers.api.settings import VertexSettings
 from signers.checks import policy
 from signers.checks.limits import Wanted
 from signers.checks.toml_file import MAX_FILE_BYTES, Table, parse
@@ -188,7 +188,7 @@ def test_a_file_of_a_later_version_is_refused() -> None:
     """Its entries may mean something else there."""
     kinds: tuple[tuple[type[Table], dict[str, Any]], ...] = (
         (policy.Policy, {}),
-        (Settings, {"relay": "https://relay.example"}),
+        (VertexSettings, {"relay": "https://relay.example"}),
     )
     for kind, entries in kinds:
         assert parse(entries | {"version": kind.LATEST}, kind)

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from signers.api.app import Api
-from tests.vertex.test_rules import made_service
+from signers.api.app import VertexApp
+from tests.vertex.test_rules import make_service
 
 # Method and path, names sent (each must be read), names answered.
 COMMON = """
@@ -53,31 +53,31 @@ POST /bip340/derive-tweak-pubkey | key_id derivation_path | pubkey
 
 
 @pytest.fixture
-def api(tmp_path: Path) -> Api:
-    service = made_service(tmp_path)
+def api(tmp_path: Path) -> VertexApp:
+    service = make_service(tmp_path)
     service.database.close()
-    return Api(service)
+    return VertexApp(service)
 
 
 @pytest.fixture
-def paths(api: Api) -> Any:
+def paths(api: VertexApp) -> Any:
     made = next(each for each in api.endpoints if each.path == "/openapi.json")
-    return json.loads(json.dumps(made.act(None)))["paths"]  # type: ignore[arg-type]
+    return json.loads(json.dumps(made.handler(None, None)))["paths"]  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("prefix", ["", "/ecdsa", "/ed25519", "/bip340"])
-def test_the_vendors_names_are_ours(api: Api, paths: Any, prefix: str) -> None:
+def test_the_vendors_names_are_ours(api: VertexApp, paths: Any, prefix: str) -> None:
     lines = (OF_A_SCHEME if prefix else COMMON + SIGNING).split("\n")
     for line in filter(None, lines):
         call, sent, answered = (part.split() for part in line.split("|"))
         method, path = call[0], prefix + call[1]
         (endpoint,) = (each for each in api.endpoints if each.path == path and method in each.methods)
-        read = {name for field in endpoint.fields for name in field.names}
+        read = set(endpoint.params.accepted_names())
         assert set(sent) <= read, line
         assert answer(paths[path][method.lower()]).get("properties", {}).keys() == set(answered), line
 
 
-def test_every_endpoint_is_described(api: Api, paths: Any) -> None:
+def test_every_endpoint_is_described(api: VertexApp, paths: Any) -> None:
     operations = [operation for path in paths.values() for operation in path.values()]
     assert len(operations) == sum(len(each.methods) for each in api.endpoints)
     assert all(operation["summary"] for operation in operations)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from mpc.curves import ED25519
-from signers.api.errors import BAD_REQUEST
+from signers.api.errors import BAD_REQUEST_TYPES
 from tests.services.server import free_port
 from tests.vertex.nodes import ApiNode, Client, Party, Refused, key_gen, room, running_nodes
 from tests.vertex.rule_servers import RuleServer, approve, rule_server
@@ -139,10 +139,10 @@ SCENES: dict[str, Scene] = {
 
 
 def test_no_type_is_left_out() -> None:
-    assert set(SCENES) == set(BAD_REQUEST)
+    assert set(SCENES) == set(BAD_REQUEST_TYPES)
 
 
-@pytest.mark.parametrize("err_type", BAD_REQUEST)
+@pytest.mark.parametrize("err_type", BAD_REQUEST_TYPES)
 def test_bad_request(node: ApiNode, err_type: str) -> None:
     with pytest.raises(Refused) as refused:
         SCENES[err_type](node)

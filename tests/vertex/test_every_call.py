@@ -10,12 +10,12 @@ from uuid import UUID
 
 import pytest
 
-from signers.api import signing
-from signers.api.app import Api
-from signers.api.endpoint import Access, Endpoint
-from signers.api.errors import ApiError
+from signers.api import sign_endpoints
+from signers.api.app import VertexApp
+from signers.api.endpoint import AccessLevel, VertexEndpoint
+from signers.api.errors import VertexError
 from signers.api.schemes import ECDSA, SCHEMES
-from signers.api.service import Service
+from signers.api.service import VertexService
 from signers.api.settings import (
     ENCRYPTED,
     EXPORT,
@@ -29,7 +29,7 @@ from signers.api.settings import (
 from signers.errors import NodeError
 from signers.local.party import Party
 from tests.mpc.ceremony import complete
-from tests.vertex.test_rules import made_service
+from tests.vertex.test_rules import make_service
 
 # Below each scheme, with the right that it needs. Who has none may make keys and look at them.
 RIGHT_FOR = {
@@ -83,50 +83,53 @@ VALUES: dict[str, Any] = {
 }
 
 
-def refusal(api: Api, endpoint: Endpoint, api_key: str, key_id: str) -> dict[str, str]:
+def refusal(api: VertexApp, endpoint: VertexEndpoint, api_key: str, key_id: str) -> dict[str, str]:
     """How the call is refused, {} where it is not; a batch says it of each part."""
     values = VALUES | {"key_id": key_id}
     if endpoint.scheme:
         values["hash_algo"] = "sha256" if endpoint.scheme is ECDSA else "none"
-        parts = {name for field in signing.fields(endpoint.scheme) for name in field.names}
+        parts = sign_endpoints.SIGN_PARAMS[endpoint.scheme].accepted_names()
         values["sign_requests"] = [{name: value for name, value in values.items() if name in parts}]
-    given = {name: value for field in endpoint.fields for name, value in values.items() if name == field.name}
+    given = {name: value for name, value in values.items() if name in endpoint.params.types()}
     try:
-        answer = api._run(endpoint, given, api_key, wait=True)
-    except (ApiError, NodeError) as error:
-        return ApiError.of(error).to_json()
+        answer = api._dispatch(endpoint, given, api_key, wait=True)
+    except (VertexError, NodeError) as error:
+        return VertexError.from_error(error).to_json()
     refused: dict[str, str] = answer[0].get("Error", {}) if isinstance(answer, list) else {}
     return refused
 
 
-def suffix(endpoint: Endpoint) -> str:
+def suffix(endpoint: VertexEndpoint) -> str:
     return endpoint.path.split("/", 2)[2]
 
 
 @pytest.fixture
 def service(tmp_path: Path) -> Any:
-    made = made_service(tmp_path)
+    made = make_service(tmp_path)
     # Nobody waits for a relay that is not there.
     made.settings = replace(made.settings, share_backup=PLAINTEXT, patience=0)
     yield made
     made.database.close()
 
 
-def test_no_call_is_without_an_entry(service: Service) -> None:
-    paths = {endpoint.path for endpoint in Api(service).endpoints}
+def test_no_call_is_without_an_entry(service: VertexService) -> None:
+    paths = {endpoint.path for endpoint in VertexApp(service).endpoints}
     known = {f"/{scheme.name}/{path}" for scheme in SCHEMES for path in RIGHT_FOR} | set(OPENED_BY)
     # Keys of the others have no tweaks.
     known -= {"/ecdsa/derive-tweak-pubkey", "/ed25519/derive-tweak-pubkey"}
     assert {path for path in paths if not path.startswith("/admin/")} == known
 
 
-def test_every_call_with_every_kind_of_key(service: Service) -> None:
+def test_every_call_with_every_kind_of_key(service: VertexService) -> None:
     bob = service.users.create("bob", 0)
-    keys = {"none": "", "admin": service.users.new_admin_key()}
-    keys |= {kind: service.users.new_key(bob, RIGHTS, int(kind == "expired")) for kind in ("user", "expired")}
-    keys["revoked"] = service.users.new_key(bob, RIGHTS)
-    service.users.revoke(bob, keys["revoked"])
-    api = Api(service)
+    keys = {"none": "", "admin": service.users.rotate_admin_key()}
+    keys |= {
+        kind: service.users.create_api_key(bob, RIGHTS, int(kind == "expired"))
+        for kind in ("user", "expired")
+    }
+    keys["revoked"] = service.users.create_api_key(bob, RIGHTS)
+    service.users.revoke_api_key(bob, keys["revoked"])
+    api = VertexApp(service)
     for endpoint in api.endpoints:
         usual = {"admin"} if endpoint.path.startswith("/admin/") else {"user"}
         for kind, key in keys.items():
@@ -135,13 +138,13 @@ def test_every_call_with_every_kind_of_key(service: Service) -> None:
             assert opened == (kind in OPENED_BY.get(endpoint.path, usual)), (endpoint.path, kind)
 
 
-def test_every_call_needs_its_right(service: Service) -> None:
+def test_every_call_needs_its_right(service: VertexService) -> None:
     """Of a key with a share, so that nothing else is missing."""
     run = complete(2, 2)
     share, bob = run.shares[1], service.users.create("bob", 0)
-    nothing = service.users.new_key(bob, ())
-    without = {right: service.users.new_key(bob, set(RIGHTS) - {right}) for right in RIGHTS}
-    api, keys = Api(service), service.keys
+    nothing = service.users.create_api_key(bob, ())
+    without = {right: service.users.create_api_key(bob, set(RIGHTS) - {right}) for right in RIGHTS}
+    api, keys = VertexApp(service), service.keys
     for endpoint in api.endpoints:
         if endpoint.scheme is None:
             continue
@@ -154,28 +157,28 @@ def test_every_call_needs_its_right(service: Service) -> None:
         assert refused.endswith(right), (endpoint.path, refused)
 
 
-def test_what_became_of_a_call_is_told_to_who_may_make_it(service: Service) -> None:
+def test_what_became_of_a_call_is_told_to_who_may_make_it(service: VertexService) -> None:
     """The answer to an export is the private key."""
     bob = service.users.create("bob", 0)
-    exports, same, signs = (service.users.new_key(bob, rights) for rights in (RIGHTS, RIGHTS, (SIGN,)))
-    api = Api(service)
+    exports, same, signs = (service.users.create_api_key(bob, rights) for rights in (RIGHTS, RIGHTS, (SIGN,)))
+    api = VertexApp(service)
     made = next(each for each in api.endpoints if each.path == "/ecdsa/create")
     look = next(each for each in api.endpoints if each.path == "/operations/{operation_id}")
-    given = {"operation_id": api._run(made, {}, exports, wait=False)["operation_id"], "wait_s": 30}
-    assert api._run(look, given, same, wait=True)["state"] == "done"
-    with pytest.raises(ApiError, match="of no operation"):
-        api._run(look, given, signs, wait=True)
+    given = {"operation_id": api._dispatch(made, {}, exports, wait=False)["operation_id"], "wait_s": 30}
+    assert api._dispatch(look, given, same, wait=True)["state"] == "done"
+    with pytest.raises(VertexError, match="of no operation"):
+        api._dispatch(look, given, signs, wait=True)
 
 
-def test_keys_of_others_are_refused_in_the_words_for_none(service: Service) -> None:
+def test_keys_of_others_are_refused_in_the_words_for_none(service: VertexService) -> None:
     service.settings = replace(service.settings, share_backup=ENCRYPTED)
-    api = Api(service)
+    api = VertexApp(service)
     ann, bob = (service.users.create(name, 0) for name in ("ann", "bob"))
-    bobs = service.users.new_key(bob, RIGHTS)
+    bobs = service.users.create_api_key(bob, RIGHTS)
     asked = 0
     for endpoint in api.endpoints:
-        names = {field.name for field in endpoint.fields}
-        if endpoint.access is not Access.USER or not names & {"key_id", "sign_requests"}:
+        names = set(endpoint.params.types())
+        if endpoint.access is not AccessLevel.USER or not names & {"key_id", "sign_requests"}:
             continue
         assert endpoint.scheme
         other_scheme = "ed25519" if endpoint.scheme.name == "ecdsa" else "ecdsa"

@@ -7,22 +7,23 @@ from typing import Any
 
 import pytest
 
-from signers.api import app, operations, rule_server
-from signers.api.app import Api
-from signers.api.endpoint import Endpoint
-from signers.api.errors import ApiError
-from signers.api.operations import Operations
-from signers.api.rules import Act
+from signers.api import app, async_operations, rule_server_client
+from signers.api.app import VertexApp
+from signers.api.async_operations import AsyncOperations
+from signers.api.endpoint import VertexEndpoint
+from signers.api.errors import VertexError
+from signers.api.params import NoParams
+from signers.api.rules import KeyUse
 from signers.api.settings import RIGHTS
-from signers.api.users import Caller
+from signers.api.users import VertexCaller
 from signers.threads import start
 from tests.local.relays import dripping_server
-from tests.vertex.test_rules import made_service
+from tests.vertex.test_rules import make_service
 
 _CHUNK = b" " * (1 << 15)
 
 
-def upload(api: Api, path: str, key: str = "") -> tuple[int, int]:
+def upload(api: VertexApp, path: str, key: str = "") -> tuple[int, int]:
     """Send a body that never ends: the answer's status, and how many bytes the node took before it."""
     taken, statuses = 0, []
 
@@ -37,70 +38,70 @@ def upload(api: Api, path: str, key: str = "") -> tuple[int, int]:
 
     scope = {"type": "http", "method": "GET", "path": path, "query_string": b"", "root_path": ""}
     headers = [(b"authorization", key.encode())]
-    asyncio.run(api.application()({**scope, "headers": headers}, receive, send))
+    asyncio.run(api.asgi_app()({**scope, "headers": headers}, receive, send))
     return statuses[0], taken
 
 
 def test_strangers_are_not_listened_to_for_long(tmp_path: Path) -> None:
-    service = made_service(tmp_path)
-    api, user = Api(service), service.users.new_key(service.users.create("eve", 0), RIGHTS)
+    service = make_service(tmp_path)
+    api, user = VertexApp(service), service.users.create_api_key(service.users.create("eve", 0), RIGHTS)
     assert upload(api, "/health") == (400, 3 * len(_CHUNK))
     assert upload(api, "/ecdsa/create", "no key") == (401, 3 * len(_CHUNK))
     status, taken = upload(api, "/ecdsa/create", user)
-    assert (status, taken) == (400, app.MAX_BODY + len(_CHUNK))
+    assert (status, taken) == (400, app.MAX_BODY_BYTES + len(_CHUNK))
 
 
 def test_one_user_does_not_take_every_thread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(app, "_MAX_OF_USER", 2)
-    service, gate, inside = made_service(tmp_path), Event(), [Event(), Event()]
-    api = Api(service)
-    eve, bob = (service.users.new_key(service.users.create(name, 0), ()) for name in ("eve", "bob"))
+    monkeypatch.setattr(app, "_MAX_RUNNING_PER_USER", 2)
+    service, gate, inside = make_service(tmp_path), Event(), [Event(), Event()]
+    api = VertexApp(service)
+    eve, bob = (service.users.create_api_key(service.users.create(name, 0), ()) for name in ("eve", "bob"))
 
-    def wait(_: Any) -> str:
+    def wait(request: Any, params: Any) -> str:
         next(each for each in inside if not each.is_set()).set()
         gate.wait()
         return "waited"
 
-    waits = Endpoint(("GET",), "/wait", "", wait)
-    quick = Endpoint(("GET",), "/quick", "", lambda call: "quick")
+    waits = VertexEndpoint(("GET",), "/wait", wait, NoParams)
+    quick = VertexEndpoint(("GET",), "/quick", lambda request, params: "quick", NoParams)
     waiting = []
     for event in inside:
-        waiting.append(start(lambda: api._run(waits, {}, eve, wait=True)))
+        waiting.append(start(lambda: api._dispatch(waits, {}, eve, wait=True)))
         assert event.wait(30)
-    with pytest.raises(ApiError, match="2 calls of this user"):
-        api._run(quick, {}, eve, wait=True)
-    assert api._run(quick, {}, bob, wait=True) == "quick"
+    with pytest.raises(VertexError, match="2 calls of this user"):
+        api._dispatch(quick, {}, eve, wait=True)
+    assert api._dispatch(quick, {}, bob, wait=True) == "quick"
     gate.set()
     assert [each.result() for each in waiting] == ["waited", "waited"]
-    assert api._run(quick, {}, eve, wait=True) == "quick"
+    assert api._dispatch(quick, {}, eve, wait=True) == "quick"
 
 
 def test_results_make_room_for_the_same_users_next(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(operations, "_MAX_KEPT", 2)
-    found, gate = Operations(), Event()
-    bob, eve = Caller("bob"), Caller("eve")
+    monkeypatch.setattr(async_operations, "_MAX_PER_USER", 2)
+    found, gate = AsyncOperations(), Event()
+    bob, eve = VertexCaller("bob"), VertexCaller("eve")
     others = found.start(bob, lambda: "bob's")
     first, *rest = (found.start(eve, lambda: "eve's") for _ in range(2))
-    assert found.look(eve, first, 30) == {"state": "done", "result": "eve's"}
+    assert found.poll(eve, first, 30) == {"state": "done", "result": "eve's"}
     running = found.start(eve, gate.wait)
-    with pytest.raises(ApiError, match="operation_id"):
-        found.look(eve, first, 0)
-    assert found.look(eve, rest[0], 30)["state"] == "done"
-    assert found.look(bob, others, 30)["state"] == "done"
+    with pytest.raises(VertexError, match="operation_id"):
+        found.poll(eve, first, 0)
+    assert found.poll(eve, rest[0], 30)["state"] == "done"
+    assert found.poll(bob, others, 30)["state"] == "done"
     found.start(eve, gate.wait)
-    with pytest.raises(ApiError, match="are running"):
+    with pytest.raises(VertexError, match="are running"):
         found.start(eve, gate.wait)
     gate.set()
-    assert found.look(eve, running, 30)["state"] == "done"
+    assert found.poll(eve, running, 30)["state"] == "done"
 
 
 def test_a_rule_server_that_never_ends_its_answer_says_no(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(rule_server, "_ANSWER_S", 1)
-    service = made_service(tmp_path)
+    monkeypatch.setattr(rule_server_client, "_TOTAL_TIMEOUT_S", 1)
+    service = make_service(tmp_path)
     with dripping_server() as url:
         rule = {"name": "slow", "url": url, "pubkey": "", "jwt_alg": "ES256"}
-        with pytest.raises(ApiError, match="none in time"):
-            service.rule_servers.ask(rule, Act("sign", "ecdsa", "party", 0))
+        with pytest.raises(VertexError, match="none in time"):
+            service.rule_client.require_approval(rule, KeyUse("sign", "ecdsa", "party", 0))
     service.database.close()

@@ -1,4 +1,4 @@
-"""Settings, built-in rules and API keys, without a server."""
+"""VertexSettings, built-in rules and API keys, without a server."""
 
 from collections.abc import Iterator
 from contextlib import nullcontext, suppress
@@ -10,16 +10,16 @@ from typing import Any
 import pytest
 
 from mpc.signing import Tweak
-from signers.api.app import Api
-from signers.api.endpoint import Access, Endpoint
-from signers.api.errors import ApiError
-from signers.api.policies import Policies
-from signers.api.rule_server import RuleServers
-from signers.api.rules import Act, Uses, judge, read_rule
+from signers.api.app import VertexApp
+from signers.api.endpoint import AccessLevel, VertexEndpoint
+from signers.api.errors import VertexError
+from signers.api.policies import VertexPolicyStore
+from signers.api.rule_server_client import RuleServerClient
+from signers.api.rules import KeyUse, RateRuleCounter, enforce_built_in_rule, normalize_rule
 from signers.api.server import serve
-from signers.api.service import Service
-from signers.api.settings import RIGHTS, Settings, load_settings
-from signers.api.users import Users
+from signers.api.service import VertexService
+from signers.api.settings import RIGHTS, VertexSettings, load_settings
+from signers.api.users import VertexUserStore
 from signers.errors import NodeError
 from signers.local.keys import BOUND, READY, RUNNING
 from signers.store.database import Database, open_database
@@ -49,10 +49,12 @@ def signing(*path: int, scheme: str = "ecdsa", hash: str = "sha256", tweaked: bo
 
 def refused(database: Database, rule: dict[str, Any], sign: Batch, time: int = 0, key: str = "p") -> str:
     """What the rule says against it, "" where it allows it."""
-    act = Act("sign", sign.scheme, key, time, sign)
+    act = KeyUse("sign", sign.scheme, key, time, sign)
     try:
-        judge("rule", {"name": "the rule", **read_rule(rule)}, act, Uses(database))
-    except ApiError as error:
+        enforce_built_in_rule(
+            "rule", {"name": "the rule", **normalize_rule(rule)}, act, RateRuleCounter(database)
+        )
+    except VertexError as error:
         return error.message
     return ""
 
@@ -123,22 +125,24 @@ def test_time_rule(database: Database, begin: str, end: str, hours: set[int]) ->
     ],
 )
 def test_bad_rules_are_told(rule: dict[str, Any], field: str) -> None:
-    with pytest.raises(ApiError, match=field):
-        read_rule(rule)
+    with pytest.raises(VertexError, match=field):
+        normalize_rule(rule)
 
 
 def test_relays_and_rule_servers() -> None:
-    settings = Settings(
+    settings = VertexSettings(
         relay="https://relay.example.com",
         other_relays=("http://127.0.0.1:8710",),
         rule_servers=("https://rules.example.com/v1",),
     )
     assert (
-        settings.relay_at("relay.example.com") == settings.relay_at("Relay.example.com:443") == settings.relay
+        settings.resolve_relay("relay.example.com")
+        == settings.resolve_relay("Relay.example.com:443")
+        == settings.relay
     )
-    assert settings.relay_at("127.0.0.1:8710") == "http://127.0.0.1:8710"
+    assert settings.resolve_relay("127.0.0.1:8710") == "http://127.0.0.1:8710"
     for address in ("127.0.0.1", "relay.example.com:80", "example.com", "", "relay.example.com/"):
-        assert settings.relay_at(address) is None
+        assert settings.resolve_relay(address) is None
     assert settings.allows_rule_server("https://rules.example.com/v1/sign?a=1")
     for url in (
         "https://rules.example.com/v2",
@@ -165,7 +169,7 @@ def test_relays_and_rule_servers() -> None:
 def test_api_toml(tmp_path: Path, line: str, code: str) -> None:
     (tmp_path / "api.toml").write_text(f'version = 1\nrelay = "https://relay.example.com"\n{line}\n')
     if not code:
-        assert load_settings(tmp_path) == Settings(relay="https://relay.example.com")
+        assert load_settings(tmp_path) == VertexSettings(relay="https://relay.example.com")
         return
     with pytest.raises(NodeError) as refused:
         load_settings(tmp_path)
@@ -180,9 +184,9 @@ def test_no_file_no_api(tmp_path: Path) -> None:
 
 def test_api_keys_are_bound_to_what_they_may_do(database: Database) -> None:
     """Neither a reader nor a writer of the database gets more than the admin gave."""
-    users = Users(database, DataKey(bytes(32)))
+    users = VertexUserStore(database, DataKey(bytes(32)))
     user_id = users.create("eve", 0)
-    key = users.new_key(user_id, ["sign"], expires_at=1000)
+    key = users.create_api_key(user_id, ["sign"], expires_at=1000)
     found = users.authenticate(key, 999)
     assert found is not None
     assert (found.user_id, set(found.rights)) == (user_id, {"sign"})
@@ -197,8 +201,8 @@ def test_api_keys_are_bound_to_what_they_may_do(database: Database) -> None:
 
 
 def test_one_admin_key_at_a_time(database: Database) -> None:
-    users = Users(database, DataKey(bytes(32)))
-    first, second = users.new_admin_key(), users.new_admin_key()
+    users = VertexUserStore(database, DataKey(bytes(32)))
+    first, second = users.rotate_admin_key(), users.rotate_admin_key()
     assert users.authenticate(first, 0) is None
     admin = users.authenticate(second, 0)
     assert admin is not None
@@ -210,33 +214,35 @@ def test_policies_are_rows_with_constraints(database: Database, tmp_path: Path) 
     secret = Secret("key-file", bytes(32))
     store = Store(database)
     create_node(store, secret, "api")
-    policies = Policies(database, RuleServers(store, store.keyring().unlock(secret), store.card().node_id))
-    Users(database, DataKey(bytes(32)))
-    rule_id = policies.add_rule(
-        "paths", {**read_rule({"type": "Path", "paths": ["m/1"]}), "actions": ["sign"]}
+    policies = VertexPolicyStore(
+        database, RuleServerClient(store, store.keyring().unlock(secret), store.card().node_id)
     )
-    policy_id = policies.create("all", (rule_id, rule_id))
+    VertexUserStore(database, DataKey(bytes(32)))
+    rule_id = policies.add_rule(
+        "paths", {**normalize_rule({"type": "Path", "paths": ["m/1"]}), "actions": ["sign"]}
+    )
+    policy_id = policies.create_policy("all", (rule_id, rule_id))
     policies.attach_to_key("party", policy_id)
-    assert policies.effective("nobody", "party") == (policy_id, "key")
-    with pytest.raises(ApiError, match="paths forbids"):
-        policies.check("nobody", Act("sign", "ecdsa", "party", 0, signing(2)))
+    assert policies.effective_policy("nobody", "party") == (policy_id, "key")
+    with pytest.raises(VertexError, match="paths forbids"):
+        policies.enforce("nobody", KeyUse("sign", "ecdsa", "party", 0, signing(2)))
     for act, err_type in (
-        (lambda: policies.delete(policy_id), "policy_in_use_by_keys"),
+        (lambda: policies.delete_policy(policy_id), "policy_in_use_by_keys"),
         (lambda: policies.delete_rule(rule_id), "rule_in_use"),
-        (lambda: policies.create("all", ()), "unique_violation"),
+        (lambda: policies.create_policy("all", ()), "unique_violation"),
     ):
-        with pytest.raises(ApiError) as refused:
+        with pytest.raises(VertexError) as refused:
             act()
         assert refused.value.err_type == err_type
-    policies.take_from_policy(policy_id, rule_id)
+    policies.remove_from_policy(policy_id, rule_id)
     policies.attach_to_key("party", "")
-    policies.delete(policy_id)
+    policies.delete_policy(policy_id)
     policies.delete_rule(rule_id)
-    assert (policies.all(), policies.rules()) == ({}, {})
+    assert (policies.list_policies(), policies.list_rules()) == ({}, {})
 
 
 def test_others_reach_the_api_by_tls_only(tmp_path: Path) -> None:
-    service = made_service(tmp_path)
+    service = make_service(tmp_path)
     with pytest.raises(NodeError) as refused:
         serve(service, service.database, "0.0.0.0", 0, None)  # noqa: S104
     assert refused.value.code == "tls_required"
@@ -252,16 +258,16 @@ USUAL = {"string": "00000000-0000-4000-8000-000000000000", "integer": 2, "array"
 @pytest.mark.slow
 def test_whatever_a_field_holds_is_an_answer(tmp_path: Path) -> None:
     """Every parameter of every endpoint, one bad value at a time: never a crash."""
-    service = made_service(tmp_path)
-    admin = service.users.new_admin_key()
-    user = service.users.new_key(service.users.create("eve", 0), RIGHTS)
-    api, refused = Api(service), 0
+    service = make_service(tmp_path)
+    admin = service.users.rotate_admin_key()
+    user = service.users.create_api_key(service.users.create("eve", 0), RIGHTS)
+    api, refused = VertexApp(service), 0
     for endpoint in api.endpoints:
-        key = admin if endpoint.access is Access.ADMIN else user
-        usual = {field.name: USUAL[str(field.schema["type"])] for field in endpoint.fields}
-        for given in ({**usual, field.name: value} for field in endpoint.fields for value in HOSTILE):
-            with suppress(ApiError, NodeError):
-                api._run(endpoint, given, key, wait=True)
+        key = admin if endpoint.access is AccessLevel.ADMIN else user
+        usual = {name: USUAL[param.schema["type"]] for name, param in endpoint.params.types().items()}
+        for given in ({**usual, name: value} for name in usual for value in HOSTILE):
+            with suppress(VertexError, NodeError):
+                api._dispatch(endpoint, given, key, wait=True)
                 refused -= 1
             refused += 1
     assert refused > 2000
@@ -290,25 +296,25 @@ def test_a_misspelt_parameter_is_refused(
     tmp_path: Path, path: str, given: dict[str, Any], refused: str
 ) -> None:
     """Alone and in a batch: what is not applied would sign with another key."""
-    service = made_service(tmp_path)
-    user = service.users.new_key(service.users.create("eve", 0), RIGHTS)
-    calls = {endpoint.path: endpoint for endpoint in Api(service).endpoints}
-    with pytest.raises((ApiError, NodeError)) as raised:
-        Api(service)._run(calls[path], SIGN | given, user, wait=True)
-    error = ApiError.of(raised.value)
+    service = make_service(tmp_path)
+    user = service.users.create_api_key(service.users.create("eve", 0), RIGHTS)
+    calls = {endpoint.path: endpoint for endpoint in VertexApp(service).endpoints}
+    with pytest.raises((VertexError, NodeError)) as raised:
+        VertexApp(service)._dispatch(calls[path], SIGN | given, user, wait=True)
+    error = VertexError.from_error(raised.value)
     assert refused in f"{error.err_type} {error.message}"
     batch = {"sign_requests": [SIGN | given]}
-    answer = Api(service)._run(calls[path.replace("sign", "batch-sign")], batch, user, wait=True)
+    answer = VertexApp(service)._dispatch(calls[path.replace("sign", "batch-sign")], batch, user, wait=True)
     assert answer == [{"Error": error.to_json()}]
     service.database.close()
 
 
 def test_a_key_that_may_only_sign_neither_takes_a_share_out_nor_destroys_it(tmp_path: Path) -> None:
-    service = made_service(tmp_path)
+    service = make_service(tmp_path)
     service.settings = replace(service.settings, share_backup="plaintext")
     user_id = service.users.create("eve", 0)
-    signs, all_rights = (service.users.new_key(user_id, rights) for rights in (["sign"], RIGHTS))
-    key_id, api = service.ceremonies.create("ecdsa", user_id).key_id, Api(service)
+    signs, all_rights = (service.users.create_api_key(user_id, rights) for rights in (["sign"], RIGHTS))
+    key_id, api = service.ceremonies.create("ecdsa", user_id).key_id, VertexApp(service)
     key, saved = {"key_id": key_id}, {"key_share": "AAAA", "export_type": "plaintext"}
     for path, given, otherwise in (
         ("/ecdsa/backup/export-key-share", key, "key_operation_before_keygen"),
@@ -322,31 +328,33 @@ def test_a_key_that_may_only_sign_neither_takes_a_share_out_nor_destroys_it(tmp_
 
 
 def test_r25_a_key_is_superseded_once_its_successor_is_usable(tmp_path: Path) -> None:
-    service = made_service(tmp_path)
+    service = make_service(tmp_path)
     user_id = service.users.create("eve", 0)
     old = service.ceremonies.create("ecdsa", user_id)
     new = service.keys.create("ecdsa", user_id, old.created_at + 1, source=old)
-    api, user = Api(service), service.users.new_key(user_id, RIGHTS)
+    api, user = VertexApp(service), service.users.create_api_key(user_id, RIGHTS)
     listed = next(each for each in api.endpoints if each.path == "/ecdsa/keys")
     for state in (RUNNING, BOUND, READY):
         service.keys.change(new, state=state)
-        shown = api._run(listed, {}, user, wait=True)["keys"][0]["superseded_by"]
+        shown = api._dispatch(listed, {}, user, wait=True)["keys"][0]["superseded_by"]
         assert shown == (new.key_id if state == READY else None)
     service.database.close()
 
 
-def refusal(api: Api, endpoint: Endpoint, given: dict[str, Any], key: str) -> str:
+def refusal(api: VertexApp, endpoint: VertexEndpoint, given: dict[str, Any], key: str) -> str:
     """The type of the error that a call gets, "" for none."""
     try:
-        api._run(endpoint, given, key, wait=True)
-    except (ApiError, NodeError) as error:
-        return ApiError.of(error).err_type
+        api._dispatch(endpoint, given, key, wait=True)
+    except (VertexError, NodeError) as error:
+        return VertexError.from_error(error).err_type
     return ""
 
 
-def made_service(folder: Path) -> Service:
+def make_service(folder: Path) -> VertexService:
     secret = Secret("key-file", bytes(32))
     store = Store(open_database(folder / "node"))
     create_node(store, secret, "api")
     store.close()
-    return Service(lambda: open_database(folder / "node"), secret, Settings(relay="http://127.0.0.1:1"))
+    return VertexService(
+        lambda: open_database(folder / "node"), secret, VertexSettings(relay="http://127.0.0.1:1")
+    )

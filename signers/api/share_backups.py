@@ -1,6 +1,7 @@
-"""A share as text that can be taken out of the node and put back: one share, which alone is worth nothing.
+"""Backups of a single key share, which a user can export from the node and import again.
 
-It never holds what ECDSA needs of the others (R30): a share that comes back signs with ECDSA after a refresh.
+One share alone cannot sign. A backup never contains the pairwise ECDSA setup with the other parties (R30), so
+a restored share signs with ECDSA only after a refresh.
 """
 
 from mpc.certificate import MAX_CERTIFICATE_BYTES, Certificate
@@ -8,30 +9,37 @@ from mpc.encoding import Reader, Writer, parse_record
 from mpc.errors import EncodingError, MPCError
 from mpc.keyshare import MAX_KEY_SHARE_BYTES, KeyShare
 from signers.api.errors import bad_params
-from signers.api.schemes import Scheme
-from signers.api.service import DOMAIN, Service
+from signers.api.schemes import VertexScheme
+from signers.api.service import DOMAIN, VertexService
 from signers.errors import NodeError
 from signers.local.keys import LocalKey
 from signers.local.party import SECRET_SIZE, Party
 from signers.store.sealing import Place
 
-_MAX_RECORD = MAX_KEY_SHARE_BYTES + MAX_CERTIFICATE_BYTES + SECRET_SIZE + 64
+_MAX_BACKUP_BYTES = MAX_KEY_SHARE_BYTES + MAX_CERTIFICATE_BYTES + SECRET_SIZE + 64
 
 
-def write_backup(service: Service, key: LocalKey, *, encrypted: bool) -> bytes:
-    """A secret. encrypted: under the node's data key, for its owner at this node alone. Raises NodeError
-    no_share."""
+def create_share_backup(service: VertexService, key: LocalKey, *, encrypted: bool) -> bytes:
+    """Serialize a key share. The result is a secret. Raises NodeError no_share.
+
+    An encrypted backup is sealed with the node's data key, and only its owner can restore it, on this node.
+    """
     share = service.keys.share(key)
     writer = Writer().u8(1, "version").u8(key.exported).fixed(service.keys.party(key).secret, SECRET_SIZE)
     writer.variable(share.encode(), MAX_KEY_SHARE_BYTES)
-    record = writer.variable(key.certificate, MAX_CERTIFICATE_BYTES).done()
-    return service.data_key.seal(_place(service, key.owner), record) if encrypted else record
+    backup = writer.variable(key.certificate, MAX_CERTIFICATE_BYTES).done()
+    return service.data_key.seal(_associated_data(service, key.owner), backup) if encrypted else backup
 
 
-def read_backup(service: Service, owner: str, scheme: Scheme, record: bytes, *, encrypted: bool) -> LocalKey:
-    """The share as a new key. Raises ApiError bad_request_params for anything but a share of this scheme."""
+def restore_share_backup(
+    service: VertexService, owner: str, scheme: VertexScheme, backup: bytes, *, encrypted: bool
+) -> LocalKey:
+    """Store the share in a backup as a new key.
 
-    def read(reader: Reader) -> tuple[int, Party, KeyShare, Certificate]:
+    Raises VertexError bad_request_params unless the backup holds a valid share for this scheme.
+    """
+
+    def parse(reader: Reader) -> tuple[int, Party, KeyShare, Certificate]:
         if reader.u8("version") != 1:
             raise EncodingError("version", "is not known")
         exported, party = reader.u8("exported"), Party(reader.fixed(SECRET_SIZE, "party"))
@@ -40,8 +48,8 @@ def read_backup(service: Service, owner: str, scheme: Scheme, record: bytes, *, 
         return exported, party, share, Certificate.parse(encoded)
 
     try:
-        plain = service.data_key.open(_place(service, owner), record) if encrypted else record
-        exported, party, share, certificate = parse_record(plain, _MAX_RECORD, read)
+        plaintext = service.data_key.open(_associated_data(service, owner), backup) if encrypted else backup
+        exported, party, share, certificate = parse_record(plaintext, _MAX_BACKUP_BYTES, parse)
         certificate.verify()
     except (MPCError, NodeError):
         raise bad_params("key_share", "is no backup of a share that this node can read") from None
@@ -59,6 +67,6 @@ def read_backup(service: Service, owner: str, scheme: Scheme, record: bytes, *, 
         return keys.activate(key, certificate)
 
 
-def _place(service: Service, owner: str) -> Place:
-    # Bound to the owner: to another user of this node the text is as worthless as to a stranger.
+def _associated_data(service: VertexService, owner: str) -> Place:
+    # The encryption is bound to the owner, so that other users of this node cannot restore the backup.
     return Place("share-backup", service.node_id, domain=DOMAIN, group_id=owner)
