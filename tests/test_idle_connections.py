@@ -1,8 +1,9 @@
-"""Every HTTP client of the product against a server that closes an idle connection just as it is reused.
+"""Tests of every HTTP client in the product against a server that closes an idle connection just as it is
+reused.
 
-The server is uvicorn. Its keep-alive timer is fired by the arrival of the next request instead of by the
-clock, which is the order of events in the real race: the client has found the connection open and has sent,
-and the server closes without answering. Webhooks are tested in tests/webhooks/test_delivery.py.
+The server is uvicorn. The arrival of the next request fires its keep-alive timer, instead of the clock. That
+is the order of events in the real race: the client has found the connection open and has sent its request,
+and the server closes without responding. Webhooks are tested in tests/webhooks/test_delivery.py.
 """
 
 import asyncio

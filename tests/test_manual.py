@@ -1,4 +1,4 @@
-"""The manual says what the code does: links, names, codes, limits and rules that a program can compare."""
+"""Tests of the manual against the code: links, names, codes, limits and rules that a program can compare."""
 
 import re
 from collections.abc import Iterator

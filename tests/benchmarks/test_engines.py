@@ -1,4 +1,4 @@
-"""The table of engines, without their toolchains."""
+"""Tests of the benchmark table that compares MPC engines. They need none of the engines' toolchains."""
 
 from benchmarks.engines import Line, engine, figures, service_figures, table
 from benchmarks.sign_throughput import summary

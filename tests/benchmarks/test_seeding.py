@@ -1,4 +1,4 @@
-"""What figures of lists are measured on: copies that lists show as they show requests."""
+"""Tests of the seed data for list benchmarks: copied requests must appear in lists like real requests."""
 
 import pytest
 from django.db import connection

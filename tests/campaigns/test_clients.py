@@ -1,4 +1,4 @@
-"""The table of bin/clients and its exit code; programs of a few lines stand for the clients."""
+"""Tests of the result table and exit code of bin/clients. Small scripts stand in for the real SDKs."""
 
 import sys
 

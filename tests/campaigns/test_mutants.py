@@ -1,4 +1,4 @@
-"""A short case of bin/mutants: one module, and what its tests do not notice."""
+"""Tests of bin/mutants on a small case: one module, and the mutants that its tests do not detect."""
 
 import json
 import socket

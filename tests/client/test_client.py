@@ -1,4 +1,4 @@
-"""From a key to a signature through the client, and what it says where that fails."""
+"""Tests of the Python client, from key generation to signature, and of the errors that it raises."""
 
 import asyncio
 import inspect

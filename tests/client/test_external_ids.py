@@ -1,4 +1,6 @@
-"""What the client signs and the coordinator forwards passes a node's verification (R35)."""
+"""Tests of external ids: a request that the client signs and the coordinator forwards passes a node's
+verification (R35).
+"""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""`quickstart.api`, the client of release 0.1.0, against a real web server."""
+"""Tests of `quickstart.api`, the client of release 0.1.0, against a real web server."""
 
 import pytest
 from nacl.signing import SigningKey

@@ -1,4 +1,4 @@
-"""Transactions that the client writes are those that nodes read."""
+"""Tests of the client's transaction builders: nodes must decode the transactions that the client builds."""
 
 from typing import Any
 

@@ -1,5 +1,8 @@
-"""What the containers would run, without them: the commands of compose.yaml as they stand, in its order, in
-a folder that holds what the image would, on a real Postgres and Redis. bin/image runs them from the image."""
+"""Tests of the commands in compose.yaml, run unchanged and in order as local processes.
+
+They run in a folder with the contents of the image, on a real Postgres and Redis. bin/image runs the same
+commands from the image.
+"""
 
 import shutil
 

@@ -1,6 +1,7 @@
-"""docker/ without an engine: what the files promise, checked by reading them and by a linter.
+"""Tests of the files in docker/, by parsing and linting them without a container engine.
 
-bin/image builds the image and runs it."""
+bin/image builds the image and runs it.
+"""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""How bin/image reads the compose file; the command itself builds and runs."""
+"""Tests of how bin/image translates the compose file into buildah options. Nothing is built here."""
 
 from pathlib import Path
 

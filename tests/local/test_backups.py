@@ -1,4 +1,6 @@
-"""A node's backup has the keys of its own users too, and tells the coordinator nothing of them (R2, R30)."""
+"""Tests of backups of room keys: a node's backup contains its API users' keys and reveals nothing about them
+to the coordinator (R2, R30).
+"""
 
 import shutil
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Ceremonies among holders in a real relay's rooms: what they end with, and what they refuse."""
+"""Tests of ceremonies in the rooms of a real relay: their results and their refusals."""
 
 from dataclasses import replace
 from pathlib import Path

@@ -1,4 +1,6 @@
-"""A party is lost between the phases: the old share stays, and the new one is everybody's or nobody's."""
+"""Tests of a party that crashes between phases: the old share remains, and either all parties get the new
+share or none does.
+"""
 
 from pathlib import Path
 

@@ -1,4 +1,6 @@
-"""What a relay that drops, swaps, replays or shows two views gets: no key, no signature, no share."""
+"""Tests of a relay that drops, swaps or replays messages, or shows split views: it obtains no key, signature
+or share.
+"""
 
 from dataclasses import replace
 from pathlib import Path

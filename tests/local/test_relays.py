@@ -1,4 +1,4 @@
-"""A relay as a larger site runs it: several processes on Postgres, which wake each other through Redis."""
+"""Tests of a relay with several processes on Postgres, which wake each other through Redis."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""BIP 445's published vectors, those for errors with the part or signer that is blamed."""
+"""Tests of FROST against the published vectors of BIP 445, including who or what each error case blames."""
 
 import csv
 from collections.abc import Callable

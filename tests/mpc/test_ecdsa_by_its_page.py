@@ -1,6 +1,7 @@
-"""Threshold ECDSA once more, written from docs/protocol.md alone: it gives the bytes of docs/vectors.json.
+"""Tests of threshold ECDSA against a second implementation, written from docs/protocol.md alone.
 
-No test vectors of DKLs23 exist. Of the project's own code only curve arithmetic is used here.
+It must produce the bytes of docs/vectors.json, because no test vectors of DKLs23 exist. It uses only the
+curve arithmetic of the project's own code.
 """
 
 import hmac

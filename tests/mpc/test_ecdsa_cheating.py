@@ -1,4 +1,6 @@
-"""Whoever cheats in an ECDSA session ends it without a signature, and is banned where R31 asks for it."""
+"""Tests of cheating in ECDSA signing: the session ends without a signature, and the cheater is banned where
+R31 requires it.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

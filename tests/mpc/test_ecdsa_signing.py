@@ -1,4 +1,4 @@
-"""Threshold ECDSA end to end: every quorum makes signatures that independent libraries accept."""
+"""Tests of threshold ECDSA end to end: every quorum makes signatures that independent libraries accept."""
 
 import secrets
 from itertools import chain, combinations

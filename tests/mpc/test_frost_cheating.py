@@ -1,4 +1,6 @@
-"""Whatever a signer or the network does, nobody gets a wrong signature, and who cheated is named."""
+"""Tests of cheating in FROST signing: no signer or network fault yields a wrong signature, and the cheater is
+identified.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace

@@ -1,4 +1,6 @@
-"""Any t holders sign with FROST, and independent libraries verify it; also for child and Taproot keys."""
+"""Tests of FROST signing: any t holders sign with root, child and Taproot keys, and independent libraries
+verify the result.
+"""
 
 import hashlib
 import random

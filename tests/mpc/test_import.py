@@ -1,4 +1,6 @@
-"""A private key that somebody has becomes an ordinary share set, and no other key can come in."""
+"""Tests of key import: an existing private key becomes an ordinary share set, and no other key can be
+substituted.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace

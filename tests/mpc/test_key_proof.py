@@ -1,4 +1,6 @@
-"""The threshold proof that a group can use its root keys: valid for one digest, and a cheater is named."""
+"""Tests of the threshold proof that a group can use its root keys: it is valid for one digest, and a cheater
+is identified.
+"""
 
 import pytest
 

@@ -1,5 +1,5 @@
-"""Without all n prepared and all n activated signatures over one statement there is no certificate (R25;
-test 31).
+"""Tests of KeyGen certificates, which need all n `prepared` and all n `activated` signatures over one
+statement (R25; test 31).
 """
 
 import hashlib

@@ -1,5 +1,5 @@
-"""A bad share for one victim only: anyone can tell who lied, and nothing else is revealed (R22; tests 23
-to 25).
+"""Tests of KeyGen complaints about a bad share: anyone can tell who lied, and nothing else is revealed (R22;
+tests 23 to 25).
 """
 
 from dataclasses import replace

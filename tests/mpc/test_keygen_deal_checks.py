@@ -1,5 +1,5 @@
-"""A deal that is not exactly what the protocol asks for ends the run and blames its dealer (tests 17 to
-22, 30).
+"""Tests of KeyGen deal validation: any deviation from the protocol ends the ceremony and blames the dealer
+(tests 17 to 22, 30).
 """
 
 from collections.abc import Callable

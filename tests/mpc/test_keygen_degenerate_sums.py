@@ -1,5 +1,5 @@
-"""Sums that make no key or a lower threshold end the run though every dealer's part is valid (tests 28,
-29).
+"""Tests of KeyGen deals that are each valid but sum to no key or to a lower threshold: the ceremony ends
+(tests 28, 29).
 """
 
 from collections.abc import Callable, Sequence

@@ -1,4 +1,6 @@
-"""Different bodies for different people, and bodies from elsewhere, end the run (tests 6 to 8, 10, 13)."""
+"""Tests of the KeyGen echo broadcast: equivocation and messages from other sessions end the ceremony (tests 6
+to 8, 10, 13).
+"""
 
 import hashlib
 from dataclasses import replace

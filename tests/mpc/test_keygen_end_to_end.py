@@ -1,4 +1,6 @@
-"""KeyGen through bytes only: everybody ends with one certificate, and any t shares are the root key."""
+"""Tests of KeyGen over serialized messages: all participants get one certificate, and any t shares
+reconstruct the root key.
+"""
 
 from dataclasses import replace
 from itertools import combinations, islice

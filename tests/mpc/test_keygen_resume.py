@@ -1,5 +1,5 @@
-"""A participant killed between any two rounds goes on with the same bytes and draws nothing anew (R23;
-test 32).
+"""Tests of resuming KeyGen: a participant killed between two rounds continues with the same bytes and no new
+randomness (R23; test 32).
 """
 
 import pytest

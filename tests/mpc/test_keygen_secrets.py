@@ -1,4 +1,6 @@
-"""No secret of a participant shows in what it sends, in a repr or in an error; stored shares are checked."""
+"""Tests of KeyGen secrecy: no secret appears in a message, a repr or an error, and stored shares are
+validated.
+"""
 
 from dataclasses import replace
 

@@ -1,4 +1,6 @@
-"""Vectors of scalars agree with Python's integers, also next to the order and next to 2^256."""
+"""Tests of vectorised scalar arithmetic against Python's integers, including values near the group order and
+2^256.
+"""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""Messages are hashed as Bitcoin, Ethereum and everybody else hash them."""
+"""Tests of the message hash functions against those of Bitcoin, Ethereum and other chains."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Base58Check and HASH160 agree with published values and with independent code."""
+"""Tests of Base58Check and HASH160 against published values and independent code."""
 
 import pytest
 from embit import base58 as independent

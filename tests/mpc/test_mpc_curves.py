@@ -1,4 +1,4 @@
-"""Only canonical encodings of group elements and scalars come in, and the arithmetic is that of the
+"""Tests of the curve wrappers: they accept only canonical points and scalars, and agree with the underlying
 libraries.
 """
 

@@ -1,5 +1,5 @@
-"""The encoding is injective and its reader strict: no two meanings for one byte string, no two byte
-strings for one meaning.
+"""Tests of the binary encoding and its strict parser: each value has one byte string, and each byte string
+one value.
 """
 
 import hashlib

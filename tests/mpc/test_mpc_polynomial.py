@@ -1,4 +1,4 @@
-"""Shares and commitments agree with published vectors and with each other."""
+"""Tests of Shamir shares and their commitments, against published vectors and against each other."""
 
 from itertools import combinations
 from typing import Any, NamedTuple

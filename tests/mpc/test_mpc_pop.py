@@ -1,4 +1,4 @@
-"""A proof of possession is worth something for one session, index, curve and key only."""
+"""Tests of proofs of possession: a proof is valid for only one session, index, curve and key."""
 
 import pytest
 

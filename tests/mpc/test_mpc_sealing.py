@@ -1,4 +1,4 @@
-"""A sealed share opens for its recipient in its context and for nobody else."""
+"""Tests of share encryption: only the recipient can decrypt a sealed share, and only in its context."""
 
 import nacl.bindings as sodium
 import pytest

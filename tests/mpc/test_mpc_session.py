@@ -1,4 +1,4 @@
-"""The session context refuses every roster that is not plain, and its id changes with every field."""
+"""Tests of the session context: it rejects malformed rosters, and its id depends on every field."""
 
 from dataclasses import fields, replace
 from typing import Any

@@ -1,4 +1,4 @@
-"""Extended public keys: BIP 32 on secp256k1, the documented form on Ed25519, both against independent
+"""Tests of extended public keys (BIP 32 on secp256k1, the documented form on Ed25519) against independent
 implementations.
 """
 

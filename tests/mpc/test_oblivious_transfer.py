@@ -1,4 +1,6 @@
-"""The layers below ECDSA: what each transfers, and that a cheat can only bet, once (R31)."""
+"""Tests of the oblivious transfer layers below ECDSA: what each transfers, and that a cheater gets only one
+guess (R31).
+"""
 
 import hashlib
 import secrets

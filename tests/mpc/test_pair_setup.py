@@ -1,4 +1,6 @@
-"""The pairwise set-up inside a dealing: both halves fit, a restart changes nothing, a bad part is named."""
+"""Tests of the pairwise ECDSA setup in a dealing: both halves match, a restart changes nothing, and a bad
+part is blamed.
+"""
 
 from functools import cache
 

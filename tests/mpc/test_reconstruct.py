@@ -1,4 +1,6 @@
-"""t certified shares give the root private key, and whatever else is put in is named."""
+"""Tests of key reconstruction: t certified shares give the root private key, and any other input is
+identified.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,5 +1,7 @@
-"""A reshared set counts only with both signatures of every participant, and only as the successor of the set
-that it came from (R3, R6, R25, R26; tests 31, 34, 35, 39, 40).
+"""Tests of reshare certificates.
+
+A reshared set is valid only with both signatures of every participant, and only as the successor of its
+source set (R3, R6, R25, R26; tests 31, 34, 35, 39, 40).
 """
 
 from collections.abc import Sequence

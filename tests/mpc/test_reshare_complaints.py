@@ -1,5 +1,5 @@
-"""A bad share for one receiver of a reshare: anyone can tell who lied, and no other share is revealed (R22;
-tests 23 to 25, 42).
+"""Tests of reshare complaints about a bad share: anyone can tell who lied, and no other share is revealed
+(R22; tests 23 to 25, 42).
 """
 
 import pytest

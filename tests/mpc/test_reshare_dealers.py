@@ -1,4 +1,4 @@
-"""A dealer of a reshare deals the share that it was certified with, to exactly the new threshold, or is named
+"""Tests of reshare dealers: each must deal its certified share at exactly the new threshold, or it is blamed
 (tests 17, 18, 22, 33, 35, 36, 42, 45).
 """
 

@@ -1,4 +1,6 @@
-"""Polynomials that cancel: a lower threshold ends the run, a partial sum of 0 harms nobody (tests 25, 28)."""
+"""Tests of reshare polynomials that cancel: a lower threshold ends the ceremony, and a partial sum of 0 is
+harmless (tests 25, 28).
+"""
 
 from collections.abc import Callable, Sequence
 

@@ -1,5 +1,5 @@
-"""Different bodies for different participants of a reshare, and bodies from elsewhere, end it (tests 6 to 8,
-13; N03).
+"""Tests of the reshare echo broadcast: equivocation and messages from other sessions end the ceremony (tests
+6 to 8, 13; N03).
 """
 
 from dataclasses import replace

@@ -1,4 +1,6 @@
-"""One protocol for four jobs: whatever holders and threshold it leads to, root keys and chain codes stay."""
+"""Tests of the reshare protocol in its four uses: root keys and chain codes stay the same for any holders and
+threshold.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace

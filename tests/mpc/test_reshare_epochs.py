@@ -1,5 +1,5 @@
-"""Whatever jobs a key goes through, any t shares of a set in use are the key; fewer, or shares of different
-sets, are not (tests 38, 41, N17).
+"""Tests of share sets across epochs: any t shares of an active set give the key, while fewer shares or shares
+of mixed sets do not (tests 38, 41, N17).
 """
 
 import random

@@ -1,4 +1,6 @@
-"""Participants of a reshare killed between any two rounds go on with the same bytes (R23; test 32)."""
+"""Tests of resuming a reshare: participants killed between two rounds continue with the same bytes (R23; test
+32).
+"""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""No secret of a reshare shows in what is sent or in a repr: not a share, old or new, not a coefficient."""
+"""Tests of reshare secrecy: no old share, new share or coefficient appears in a message or a repr."""
 
 from mpc.curves import curve_named
 from mpc.dealing_secrets import session_key

@@ -1,4 +1,4 @@
-"""RFC 9591's published run of FROST(Ed25519, SHA-512), every intermediate value of it."""
+"""Tests of FROST(Ed25519, SHA-512) against every intermediate value of the vector in RFC 9591."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""An environment that is not exactly what its lock says, for this checkout, is made anew."""
+"""Tests of bootstrapping: a virtual environment is rebuilt unless it matches its lock file and this checkout."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""The package of the client: pip installs it, and no part of site or node comes along."""
+"""Tests of the client package: pip installs it without any part of the coordinator or the node."""
 
 import pytest
 

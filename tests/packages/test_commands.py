@@ -1,4 +1,6 @@
-"""The command `quorate`: where it takes the site's settings from, and the processes that it becomes."""
+"""Tests of the `quorate` command: where it loads the coordinator's settings from, and which processes it
+starts.
+"""
 
 import subprocess
 import time

@@ -1,4 +1,4 @@
-"""The package of a whole site as somebody has it who only looks: pip installs it, and the demo succeeds."""
+"""Tests of the coordinator package as an evaluator uses it: pip installs it, and the demo succeeds."""
 
 import pytest
 

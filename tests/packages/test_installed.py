@@ -1,6 +1,6 @@
-"""The node's package as a holder has it, on a machine without the site: it takes part in a key.
+"""Tests of the signer package on a machine without the coordinator: the node takes part in a key generation.
 
-bin/test takes a wheel beside the tests' own dependencies; bin/package has pip install all that it takes.
+bin/test installs a wheel next to the tests' own dependencies. bin/package lets pip install all dependencies.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""What users install is enough: every module of the product, in an environment that holds run.txt alone."""
+"""Tests of the runtime requirements: every product module imports in an environment that has only run.txt."""
 
 import os
 import subprocess

@@ -1,4 +1,6 @@
-"""The lines by which docs/operations.md has a site and its holders install Quorate."""
+"""Tests of the installation commands that docs/operations.md gives for the coordinator and the key share
+holders.
+"""
 
 import re
 import subprocess

@@ -1,4 +1,4 @@
-"""What is in the packages, and what they ask for."""
+"""Tests of the contents of the wheels and the dependencies that they declare."""
 
 import re
 import zipfile

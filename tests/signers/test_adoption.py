@@ -1,4 +1,6 @@
-"""R26: a node that missed the end of a ceremony becomes a holder all the same, by messages or certificate."""
+"""Tests of share set adoption: a node that missed the end of a ceremony still becomes a holder, through
+messages or the certificate (R26).
+"""
 
 from base64 import b64encode
 from dataclasses import replace

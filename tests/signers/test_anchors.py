@@ -1,4 +1,6 @@
-"""What a node knows of a key before it joins it, and the chain of certificates from there (R3, R6, 47)."""
+"""Tests of trust anchors: what a node knows about a key before it joins, and the certificate chain from there
+(R3, R6, 47).
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

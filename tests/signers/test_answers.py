@@ -1,4 +1,4 @@
-"""What the coordinator answers is read field by field and has an upper size (R8)."""
+"""Tests of parsing the coordinator's responses: every field is validated and the size is limited (R8)."""
 
 from base64 import b64encode
 from typing import Any

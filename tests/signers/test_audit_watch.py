@@ -1,4 +1,4 @@
-"""A node finds out when the coordinator's audit log was cut, forked or put back (D07)."""
+"""Tests of the node's audit log monitor: it detects a truncated, forked or rolled-back log (D07)."""
 
 from dataclasses import replace
 from hashlib import sha256

@@ -1,4 +1,6 @@
-"""A backup starts a node anew, with its shares and without its past (R30), and says what is wrong with it."""
+"""Tests of node backups: a restore brings back the shares but not the history (R30), and a damaged backup is
+diagnosed.
+"""
 
 import errno
 import json

@@ -1,5 +1,6 @@
-"""What each type of request may change, and a refusal for everything else (P08, N01, N09, 37, 44, 46; R1, R6,
-R11, R16, R21, R26, R29)."""
+"""Tests of what each request type may change, and of the refusal of everything else (P08, N01, N09, 37, 44,
+46; R1, R6, R11, R16, R21, R26, R29).
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The operator's commands, through click and as real processes."""
+"""Tests of the node's command line, through click and as real processes."""
 
 import json
 import os

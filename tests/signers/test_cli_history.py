@@ -1,4 +1,4 @@
-"""The operator's commands about keys that live on (P15; R3, R6, R13, R17, R30)."""
+"""Tests of the node's commands for a key's history and later changes (P15; R3, R6, R13, R17, R30)."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,6 @@
-"""A request id means one digest for good, and a request that has ended never runs (R10, R13)."""
+"""Tests of closed requests: a request id is bound to one digest forever, and a closed request never runs
+(R10, R13).
+"""
 
 from contextlib import closing
 from dataclasses import replace

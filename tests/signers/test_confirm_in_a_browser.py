@@ -1,4 +1,4 @@
-"""The command `confirm-page` and a real browser: what an operator does and sees (R10)."""
+"""Tests of the `confirm-page` command in a real browser: what an operator does and sees (R10)."""
 
 import re
 import subprocess

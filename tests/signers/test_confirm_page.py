@@ -1,4 +1,6 @@
-"""The node's own confirmation page over real HTTP: who may open it, what it shows and does (R10, A13)."""
+"""Tests of the node's confirmation page over real HTTP: who may open it, and what it shows and does (R10,
+A13).
+"""
 
 import re
 import signal

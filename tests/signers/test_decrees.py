@@ -1,4 +1,6 @@
-"""A changed policy or Main group, believed by the holders' signatures alone (R12, R16, R26)."""
+"""Tests of governance changes: a node accepts a new policy or Main group only on the holders' signatures
+(R12, R16, R26).
+"""
 
 from dataclasses import replace
 from functools import partial

@@ -1,4 +1,6 @@
-"""What the operator reads before deciding: every type in words (R10, R12, R16, R28, R29)."""
+"""Tests of the description that an operator reads before deciding, for every request type (R10, R12, R16,
+R28, R29).
+"""
 
 from dataclasses import replace
 

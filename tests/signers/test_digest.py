@@ -1,4 +1,4 @@
-"""P09: a change of any field of any request leaves not one approval of it valid."""
+"""Tests of the request digest: changing any field of any request invalidates all its approvals (P09)."""
 
 from collections.abc import Iterator
 from typing import Any

@@ -1,4 +1,4 @@
-"""A holder is warned when the same payment is requested again with another nonce."""
+"""Tests of the warning that a holder gets when the same payment is requested again with another nonce."""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""What the Main group's nodes refuse of an Erase, and how their holders may approve it (R16)."""
+"""Tests of Erase requests on the Main group's nodes: what they refuse, and how their holders may approve
+(R16).
+"""
 
 from dataclasses import replace
 from functools import partial

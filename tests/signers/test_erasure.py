@@ -1,4 +1,4 @@
-"""R26, R28: which shares are erased, when, and on whose word."""
+"""Tests of share erasure: which shares are erased, when, and on whose signed statements (R26, R28)."""
 
 import gc
 from collections.abc import Iterator

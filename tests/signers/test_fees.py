@@ -1,4 +1,4 @@
-"""Fee limits, and what `per_day` counts beside payments (R35)."""
+"""Tests of fee limits, and of what `per_day` counts in addition to payments (R35)."""
 
 from pathlib import Path
 

@@ -1,4 +1,6 @@
-"""A Main group that a RoleChange retires neither signs nor deals; a group that it keeps does (R16)."""
+"""Tests of the former Main group after a RoleChange: a retired group neither signs nor deals, and a retained
+group does (R16).
+"""
 
 from dataclasses import replace
 from functools import partial

@@ -1,4 +1,4 @@
-"""What a signature costs a node does not grow with its past: counted in steps of SQLite's machine."""
+"""Tests of signing cost, counted in SQLite VM steps: it must not grow with the node's history."""
 
 from dataclasses import replace
 

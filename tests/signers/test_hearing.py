@@ -1,4 +1,6 @@
-"""What a running node hears at once it writes at once, and it says nothing that is not written (R23)."""
+"""Tests of commits in the node's event loop: events that arrive together are committed together, and nothing
+is sent before its commit (R23).
+"""
 
 import sqlite3
 from typing import Any

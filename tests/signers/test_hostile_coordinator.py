@@ -1,4 +1,6 @@
-"""A coordinator, or a peer, that goes for the operator, the process or the disk instead of the protocol."""
+"""Tests of a hostile coordinator or peer that attacks the operator, the process or the disk instead of the
+protocol.
+"""
 
 import gzip
 import logging

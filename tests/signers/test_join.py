@@ -1,4 +1,6 @@
-"""From nothing to an enrolled node in one command, which may be cut off and repeated at any step."""
+"""Tests of the `join` command, which creates and enrols a node and can be interrupted and repeated at any
+step.
+"""
 
 import json
 import os

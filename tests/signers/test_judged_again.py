@@ -1,7 +1,7 @@
-"""What a running node has judged it judges anew with each look: whatever changed meanwhile counts at once.
+"""Tests of rechecking requests: a running node applies every relevant change at once.
 
-A node keeps what it read of texts that it is shown again and again, and what it concluded only for as long as
-nothing has changed on which that rests.
+A node caches the documents that it has parsed. It caches a verdict only while the verdict's inputs are
+unchanged.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""What a node concluded from its store it concludes again only when something there has changed."""
+"""Tests of the node store's cache: a value is computed again only after the store has changed."""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The node's key from a program that keeps it: real programs, good ones and bad ones."""
+"""Tests of fetching the node's key from an external command, with real commands that work and that fail."""
 
 import shlex
 import subprocess

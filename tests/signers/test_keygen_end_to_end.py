@@ -1,4 +1,4 @@
-"""Real nodes make a key with each other, and vouch for it from their own stores."""
+"""Tests of KeyGen among real nodes, which then vouch for the key from their own stores."""
 
 from pathlib import Path
 

@@ -1,4 +1,6 @@
-"""Limits of a node's rules: to whom, how much and when it signs payments, and what it counts (R34, R35)."""
+"""Tests of a node's spending limits: recipients, amounts, time windows and what counts towards them (R34,
+R35).
+"""
 
 import time
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""How a running node hears of things: by a stream where there is one, else by calls that wait."""
+"""Tests of how a running node receives events: from a stream if there is one, otherwise by long polling."""
 
 import json
 import threading

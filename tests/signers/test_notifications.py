@@ -1,4 +1,4 @@
-"""What a node tells its holder unasked, and that no request can stop it from doing so (R17, R33)."""
+"""Tests of the notifications that a node sends to its holder, which no request can suppress (R17, R33)."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Text from outside stays text on the node's page, in every template and at every place (A13)."""
+"""Tests of HTML escaping on the node's page: untrusted text stays text everywhere in every template (A13)."""
 
 import json
 import re

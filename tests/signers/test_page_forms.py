@@ -1,4 +1,6 @@
-"""A form of the node's page confirms what it showed, whatever another tab loaded since (R3, R5, R10)."""
+"""Tests of forms on the node's page: a form confirms what it showed, whatever another tab has loaded since
+(R3, R5, R10).
+"""
 
 from base64 import b64encode
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Sessions of the node's page are random and revocable, and of no use on another port (R10)."""
+"""Tests of sessions on the node's page: they are random, revocable and invalid on another port (R10)."""
 
 import threading
 from contextlib import closing

@@ -1,4 +1,4 @@
-"""What a node keeps for ECDSA beside its share, and with whom it never signs again (R30, R31)."""
+"""Tests of the pairwise ECDSA secrets that a node stores, and of the peers that it bans (R30, R31)."""
 
 import contextlib
 import errno

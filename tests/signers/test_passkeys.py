@@ -1,4 +1,6 @@
-"""Passkey votes on the nodes: what they verify and follow, and what a lying coordinator gets (R7-R13)."""
+"""Tests of passkey votes on nodes: what nodes verify and follow, and what a lying coordinator achieves
+(R7-R13).
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,4 +1,6 @@
-"""One password, however it is typed or saved, is one password; and what 0.1.0 made of it still opens."""
+"""Tests of password normalisation: a password works however it is typed or saved, and keys from 0.1.0 still
+unlock.
+"""
 
 import unicodedata
 from pathlib import Path

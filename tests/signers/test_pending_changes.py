@@ -1,4 +1,6 @@
-"""From its approval of a governance change, a node allows only what the old and the new state allow (R12)."""
+"""Tests of pending governance changes: after approving a change, a node allows only what both the old and the
+new state allow (R12).
+"""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Local rules: default deny, and what R11 forbids."""
+"""Tests of a node's local policy: it denies by default and rejects what R11 forbids."""
 
 import json
 from collections.abc import Callable

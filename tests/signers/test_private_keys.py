@@ -1,5 +1,6 @@
-"""Private keys as people have them: each form gives the key that its own wallet shows, and nothing public is
-taken for one."""
+"""Tests of private key formats: each gives the key that its wallet shows, and no public value is accepted as
+a private key.
+"""
 
 import json
 from base64 import b64encode

@@ -1,4 +1,4 @@
-"""A coordinator cannot make new nodes run the first ECDSA protocol."""
+"""Tests of downgrade protection: a coordinator cannot make new nodes run the first ECDSA protocol."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Rules that name their requesters, on real nodes, and version 3 of policy.toml (R35)."""
+"""Tests of local rules that name their requesters, on real nodes, and of version 3 of policy.toml (R35)."""
 
 import re
 import tomllib

@@ -1,4 +1,4 @@
-"""Real nodes share a key with other groups, refresh it, change its members and bring lost holders back."""
+"""Tests of resharing among real nodes: new groups, refresh, membership changes and recovery of lost holders."""
 
 from itertools import combinations
 

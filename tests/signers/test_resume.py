@@ -1,5 +1,6 @@
-"""R23, test 32: a node killed at any moment goes on from its last commit with the same bytes, or ends
-cleanly."""
+"""Tests of crash recovery: a node killed at any moment resumes from its last commit with the same bytes, or
+ends cleanly (R23, test 32).
+"""
 
 import traceback
 from collections.abc import Callable, Iterator

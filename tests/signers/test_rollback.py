@@ -1,4 +1,6 @@
-"""R30: a node whose store went back is found out, quarantined, and told what to do (N07, N08, test 41)."""
+"""Tests of rollback detection: a node whose store was restored to an earlier state is quarantined and told
+what to do (R30; N07, N08, test 41).
+"""
 
 from base64 import b64decode, b64encode
 from dataclasses import replace

@@ -1,6 +1,6 @@
-"""Every kind of file that nodes and the verifier programs read, in the ways in which people save files.
+"""Tests of every kind of file that nodes and the verifier read, in the encodings that people save files in.
 
-A file means the same in all of them, but for those under UNREADABLE and WITH_A_TITLE.
+A file means the same in every encoding, except for the cases in `UNREADABLE` and `WITH_A_TITLE`.
 """
 
 import json

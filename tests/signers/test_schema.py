@@ -1,4 +1,6 @@
-"""The tables of a node's database: brought forward by steps, and left alone by software that is too old."""
+"""Tests of the node's database schema: migration steps upgrade it, and older software leaves a newer schema
+alone.
+"""
 
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor

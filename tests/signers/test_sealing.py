@@ -1,5 +1,6 @@
-"""N15: what is sealed opens with the right secret, in its own place, and undamaged; else a code says which
-failed."""
+"""Tests of encryption at rest: decryption needs the right secret, the original location and intact data, and
+an error code says which failed (N15).
+"""
 
 import os
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The service's own signer: the same node on Postgres, in its own process."""
+"""Tests of the service signer, which is an ordinary node on Postgres in its own process."""
 
 import contextlib
 import importlib

@@ -1,4 +1,6 @@
-"""Round-0 notes, aborts of peers, deadlines and late certificates (R13, R15, R26)."""
+"""Tests of how sessions end: round-0 handshakes, aborts by peers, deadlines and late certificates (R13, R15,
+R26).
+"""
 
 import time
 from base64 import b64decode, b64encode

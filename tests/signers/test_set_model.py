@@ -1,7 +1,8 @@
-"""R26: whatever liars, crashes and a withholding coordinator do, the key stays usable and in one piece.
+"""Tests of the share set rules by model checking (R26).
 
-The search calls the rules that nodes obey (store/set_rules.py). To show that it would notice, each weakened
-rule must lead it to a broken state.
+The key must stay usable and consistent despite liars, crashes and a coordinator that withholds messages. The
+search calls the rules that nodes use (signers/store/set_rules.py). To prove that it can detect faults, each
+weakened rule must lead it to a broken state.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,6 @@
-"""R26: each rule about share sets by itself; what they promise together, test_set_model.py searches for."""
+"""Tests of each share set rule in isolation (R26). tests/signers/test_set_model.py checks what they guarantee
+together.
+"""
 
 from collections.abc import Iterable
 

@@ -1,4 +1,4 @@
-"""The setup pages of a node: pins of other holders, passkeys and notifications (R5, R7, R33)."""
+"""Tests of a node's setup pages: pins of other holders, passkeys and notifications (R5, R7, R33)."""
 
 import json
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""R26: what a node is bound by once it signed, and how it gets free of it again."""
+"""Tests of the share set lifecycle: what binds a node once it has signed, and how it is released (R26)."""
 
 from base64 import b64decode
 from collections.abc import Callable

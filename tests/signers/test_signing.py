@@ -1,4 +1,4 @@
-"""Signing on real nodes: what they check, what they forget, and what a hostile coordinator gets from it."""
+"""Tests of signing on real nodes: what they check, what they erase, and what a hostile coordinator achieves."""
 
 from base64 import b64decode, b64encode
 from dataclasses import replace

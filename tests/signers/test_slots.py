@@ -1,4 +1,4 @@
-"""What a node says of a payment that comes after another one for the same nonce."""
+"""Tests of the warning that a node shows when a payment reuses the nonce of an earlier payment."""
 
 import pytest
 

@@ -1,5 +1,6 @@
-"""Before its first message a node counts the votes itself and checks who deals (P03, P08, P10, P15, 47; R13,
-R21, R30)."""
+"""Tests of the checks before a node's first message: it counts the votes itself and verifies the dealers
+(P03, P08, P10, P15, 47; R13, R21, R30).
+"""
 
 from dataclasses import replace
 from functools import partial

@@ -1,4 +1,6 @@
-"""N02, N03, N05: nodes that are shown different things stop before harm and keep what proves it (R22)."""
+"""Tests of split views: nodes that receive different messages stop before any harm and store the evidence
+(N02, N03, N05; R22).
+"""
 
 from base64 import b64decode, b64encode
 from typing import Any

@@ -1,5 +1,6 @@
-"""What a node refuses when a ceremony is to start: forged, missing and late approvals, and stale attempts
-(P10, R13, R20, R24)."""
+"""Tests of refusals at the start of a ceremony: forged, missing and late approvals, and stale attempts (P10,
+R13, R20, R24).
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""N14: a disk that is full or fails when the share is written: nothing is confirmed, nothing is lost."""
+"""Tests of a full or failing disk while a share is written: nothing is confirmed and nothing is lost (N14)."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,4 +1,6 @@
-"""A node writes to its holder, and takes a code with a passkey's vote for its holder's word (R33)."""
+"""Tests of the notifier: a node notifies its holder, and accepts its code together with a passkey vote as the
+holder's approval (R33).
+"""
 
 import re
 import sys

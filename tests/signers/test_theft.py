@@ -1,5 +1,8 @@
-"""R34: the great thefts of the field again. A hostile site shows people something harmless and has something
-else signed; here every node reads that by itself, refuses, and says why."""
+"""Tests of well-known thefts, replayed against real nodes (R34).
+
+A hostile coordinator shows people something harmless and requests a signature for something else. Every node
+decodes the payload itself, refuses, and gives the reason.
+"""
 
 from dataclasses import replace
 from typing import Any

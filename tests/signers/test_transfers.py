@@ -1,4 +1,6 @@
-"""Whole private keys on the nodes: who may bring one, who may get one and open it (R11, R19)."""
+"""Tests of key import and export on nodes: who may import a private key, and who may receive and decrypt an
+export (R11, R19).
+"""
 
 import json
 from base64 import b64encode

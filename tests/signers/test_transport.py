@@ -1,4 +1,4 @@
-"""The HTTP client against real sockets: what it refuses to send, and what it refuses to read."""
+"""Tests of the node's HTTP client against real sockets: what it refuses to send and to read."""
 
 import json
 import socket

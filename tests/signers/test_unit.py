@@ -1,6 +1,7 @@
-"""The units that `unit` writes: systemd accepts them, and the test runs the very lines that it would run.
+"""Tests of the systemd units that the `unit` command writes.
 
-systemd itself does not run where the tests do.
+`systemd-analyze` must accept them. Because systemd does not run in the test environment, the tests run the
+units' command lines themselves.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""What the wallet signer and the user's device refuse, whatever the site tells them."""
+"""Tests of what the wallet signer and the user's device refuse, whatever the coordinator tells them."""
 
 import time
 from hashlib import sha256

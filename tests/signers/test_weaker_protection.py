@@ -1,4 +1,6 @@
-"""A request that weakens protection says so everywhere and needs approval on the node itself (R33)."""
+"""Tests of requests that weaken protection: they are flagged everywhere and need approval on the node itself
+(R33).
+"""
 
 from contextlib import suppress
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The offline recovery as a program: two files and t backups on a machine that has nothing else (D04)."""
+"""Tests of the offline recovery program, on a machine that has only its two files and t backups (D04)."""
 
 import ast
 import hashlib

@@ -1,4 +1,4 @@
-"""From the anchor's root key to an address: the verifier derives it alone (R3)."""
+"""Tests of the verifier's own derivation of addresses from the anchor's root key (R3)."""
 
 import json
 from dataclasses import replace

@@ -1,6 +1,7 @@
-"""The verifier's own arithmetic against published vectors and independent libraries.
+"""Tests of the verifier's own arithmetic against published vectors and independent libraries.
 
-It is written from the texts and shares no line with mpc/, so that a mistake in one shows in the other.
+It is written from the specifications and shares no code with mpc/, so that each exposes mistakes in the
+other.
 """
 
 import hashlib

@@ -1,4 +1,6 @@
-"""The verifier's checks one by one: in a whole request another one would often find the same fault later."""
+"""Tests of each verifier check in isolation, because in a whole request a later check often hides a missing
+one.
+"""
 
 from dataclasses import replace
 from typing import Any

@@ -1,6 +1,6 @@
-"""Forgeries with valid signatures: every participant of a ceremony lies together, and the verifier sees it.
+"""Tests of forgeries with valid signatures: the verifier detects them even when all participants collude.
 
-One changed byte breaks a signature; here all keys of a set sign what should not be (R3, R6, R25).
+Changing one byte breaks a signature, so here all keys of a set sign the invalid content (R3, R6, R25).
 """
 
 import json

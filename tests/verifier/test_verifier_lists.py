@@ -1,4 +1,4 @@
-"""A list of addresses, checked by who pays in: against a holder's node that they know, or an anchor (R3)."""
+"""Tests of verifying an address list, as a payer does, against a known holder's node or an anchor (R3)."""
 
 import base64
 import json

@@ -1,4 +1,6 @@
-"""The stand-alone verifier accepts every real request, and finds every single thing that is changed (R3)."""
+"""Tests of the stand-alone verifier: it accepts every real request and detects every single change to one
+(R3).
+"""
 
 import base64
 import copy

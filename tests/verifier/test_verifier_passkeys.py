@@ -1,4 +1,4 @@
-"""What the verifier makes of holders whose votes need a passkey."""
+"""Tests of the verifier with holders whose votes need a passkey."""
 
 import json
 from dataclasses import replace

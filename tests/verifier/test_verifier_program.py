@@ -1,4 +1,4 @@
-"""The verifier as a program: one file, alone on another machine, that says what is wrong (R3)."""
+"""Tests of the verifier as a single-file program on another machine, and of its error messages (R3)."""
 
 import ast
 import json

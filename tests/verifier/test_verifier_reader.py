@@ -1,4 +1,6 @@
-"""Two readers of what is signed, written apart, say the same of it: the verifier's and the nodes' (R34)."""
+"""Tests of the verifier's decoders against the nodes' decoders: the two independent implementations must
+agree (R34).
+"""
 
 import base64
 import copy

@@ -1,4 +1,6 @@
-"""The receipt of a signature: who approved what, in words, and each signature in it (R3, R9, R34)."""
+"""Tests of signature receipts: who approved what, in readable text, and the validity of each signature (R3,
+R9, R34).
+"""
 
 import copy
 import gzip

@@ -1,4 +1,4 @@
-"""Documents and certificates that no honest program makes, signed by everybody all the same (R8)."""
+"""Tests of malformed documents and certificates that nevertheless carry everybody's signatures (R8)."""
 
 import base64
 import copy

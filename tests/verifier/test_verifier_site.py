@@ -1,4 +1,4 @@
-"""What the site itself says of its requests, judged by the stand-alone verifier (R3)."""
+"""Tests of the coordinator's real request documents, checked by the stand-alone verifier (R3)."""
 
 import json
 

@@ -1,4 +1,6 @@
-"""The OpenAPI document, against the vendor's: each path with the names that its clients send and read."""
+"""Tests of the node API's OpenAPI document against Sodot's: each path has the field names that Sodot's
+clients use.
+"""
 
 import json
 from pathlib import Path

@@ -1,6 +1,7 @@
-"""Every call of a node's API with every kind of key, and without the right that it needs.
+"""Tests of every endpoint of the node API with every kind of API key, and without the required permission.
 
-Nobody learns whether a key exists that is not theirs. A new call fails until it is in a table here.
+No caller learns whether another user's key exists. A new endpoint fails these tests until it is added to a
+table here.
 """
 
 from dataclasses import replace

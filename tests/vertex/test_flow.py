@@ -1,4 +1,4 @@
-"""The vendor's flow over HTTP on nodes and a relay, each in a process of its own."""
+"""Tests of Sodot's documented flow over HTTP, with the nodes and a relay in separate processes."""
 
 import time
 from base64 import b64decode, b64encode

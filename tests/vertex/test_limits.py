@@ -1,4 +1,4 @@
-"""What one caller of the node's API cannot take from the others."""
+"""Tests of the node API's resource limits: one caller cannot starve the others."""
 
 import asyncio
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""VertexSettings, built-in rules and API keys, without a server."""
+"""Tests of the node API's settings, built-in rules and API keys, without a server."""
 
 from collections.abc import Iterator
 from contextlib import nullcontext, suppress

@@ -1,4 +1,4 @@
-"""R34: PSBTs, what they do and what is signed for them. The BIPs' cases, and embit as a second opinion."""
+"""Tests of PSBT decoding and signature hashes, against the BIPs' vectors and embit (R34)."""
 
 import base64
 from base64 import b64encode

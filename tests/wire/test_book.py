@@ -1,4 +1,6 @@
-"""What a vault calls its payees and tokens: strict, and said beside what the signed bytes have (R35)."""
+"""Tests of a vault's address book: strict parsing, and names shown next to the addresses in the signed bytes
+(R35).
+"""
 
 from typing import Any
 

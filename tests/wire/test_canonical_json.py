@@ -1,4 +1,4 @@
-"""Strict parsing: one meaning for every accepted byte string (R8, catalogue A06)."""
+"""Tests of strict JSON parsing: every accepted byte string has exactly one meaning (R8, catalogue A06)."""
 
 import json
 import time

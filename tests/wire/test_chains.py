@@ -1,4 +1,4 @@
-"""Addresses and message hashes of wallets, against published values and an independent library."""
+"""Tests of wallet addresses and message hashes, against published values and an independent library."""
 
 import pytest
 from coincurve import PublicKey

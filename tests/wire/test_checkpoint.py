@@ -1,4 +1,4 @@
-"""Checkpoints of the audit log and nodes' words about them: every field counts (D07)."""
+"""Tests of audit log checkpoints and the nodes' signed statements about them: every field is signed (D07)."""
 
 from dataclasses import replace
 from typing import Any

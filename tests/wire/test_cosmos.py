@@ -1,4 +1,4 @@
-"""R34: payments on chains built with the Cosmos SDK, by the vectors of cosmjs (packages/proto-signing)."""
+"""Tests of decoding Cosmos SDK payments, with the vectors of cosmjs (packages/proto-signing) (R34)."""
 
 import pytest
 from hypothesis import given

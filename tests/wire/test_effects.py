@@ -1,4 +1,4 @@
-"""R34: what a signature would do, read from the bytes that are signed."""
+"""Tests of decoding the effects of a signature from the bytes that are signed (R34)."""
 
 import gzip
 import json

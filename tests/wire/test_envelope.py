@@ -1,4 +1,4 @@
-"""Envelopes: attacks that hold for the format itself (R22)."""
+"""Tests of message envelopes against attacks on the format itself (R22)."""
 
 from dataclasses import replace
 from typing import Any

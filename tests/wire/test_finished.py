@@ -1,4 +1,4 @@
-"""Finished transactions and signatures, against those of others."""
+"""Tests of signed transactions and encoded signatures, against those of other implementations."""
 
 from mpc.signing import Signature
 from tests.wire.test_solana_messages import LASTING, NEWEST, TRANSFER

@@ -1,4 +1,4 @@
-"""R34: readers of what is signed need work and memory in proportion to their input, whoever sends it."""
+"""Tests of decoder cost: time and memory must be proportional to the input, whoever sends it (R34)."""
 
 import sys
 import tracemalloc

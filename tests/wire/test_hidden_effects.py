@@ -1,4 +1,6 @@
-"""R34: no encoding hides what leaves an account. Each case is decoded by the node and by the verifier."""
+"""Tests of encodings that try to hide what leaves an account. The node and the verifier both decode each case
+(R34).
+"""
 
 import json
 from dataclasses import replace

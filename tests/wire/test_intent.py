@@ -1,4 +1,6 @@
-"""The intent: one text for one meaning, whatever the type, and nothing outside of the digest (R8, P09)."""
+"""Tests of the intent: each meaning has one encoding, and the digest covers every field of every type (R8,
+P09).
+"""
 
 import copy
 import json

@@ -1,4 +1,4 @@
-"""R18: which messages hide what their signature is good for."""
+"""Tests of blind signing: which messages hide what their signature authorises (R18)."""
 
 import pytest
 

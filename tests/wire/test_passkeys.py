@@ -1,4 +1,6 @@
-"""Passkey credentials on cards and votes signed by them: one form, one meaning, strict (R7, R9)."""
+"""Tests of passkey credentials on holder cards and of passkey votes: strict parsing with one encoding per
+meaning (R7, R9).
+"""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""Payloads: the intent holds what is signed for them, and nothing else."""
+"""Tests of payloads: the intent contains exactly the messages that must be signed for them."""
 
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,4 +1,6 @@
-"""The vault's policy: strict, linked to the one before it, never one approval alone (R8, R12)."""
+"""Tests of the vault policy: it is parsed strictly, links to its predecessor, and never accepts a single
+approval (R8, R12).
+"""
 
 from typing import Any
 

@@ -1,4 +1,6 @@
-"""From an approved intent to the context of a ceremony: one roster and one session id for all (R20, R21)."""
+"""Tests of deriving a ceremony's context from an approved intent: everybody gets the same roster and session
+id (R20, R21).
+"""
 
 from collections.abc import Sequence
 from itertools import permutations

@@ -1,5 +1,6 @@
-"""Cards, manifests, decisions, statements, notes and anchors: one byte string each, and every field counts
-(R4, R6, R7, R9, R28)."""
+"""Tests of cards, manifests, decisions, statements, handshakes and anchors: each has one encoding that covers
+every field (R4, R6, R7, R9, R28).
+"""
 
 import json
 from dataclasses import replace

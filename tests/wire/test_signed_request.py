@@ -1,4 +1,4 @@
-"""A node rebuilds from an API client's signed request what the intent must contain (R35)."""
+"""Tests of signed API requests: a node rebuilds from them what the intent must contain (R35)."""
 
 from base64 import b64encode
 from dataclasses import replace

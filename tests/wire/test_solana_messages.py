@@ -1,4 +1,4 @@
-"""R34: what Solana's messages do. They were made by solders 0.29."""
+"""Tests of decoding Solana messages, which were generated with solders 0.29 (R34)."""
 
 from dataclasses import replace
 

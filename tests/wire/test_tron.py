@@ -1,4 +1,4 @@
-"""R34: Tron's transactions, by some that were sent there."""
+"""Tests of decoding Tron transactions, with real transactions from that network (R34)."""
 
 import pytest
 from coincurve import PublicKey

@@ -1,4 +1,4 @@
-"""R34: typed data of Ethereum, what is signed for it and what it does."""
+"""Tests of EIP-712 typed data: its digest and its decoded effects (R34)."""
 
 import gzip
 import json

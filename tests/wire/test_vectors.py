@@ -1,4 +1,6 @@
-"""docs/vectors.json holds here, and for the stand-alone verifier, which shares no code with the rest."""
+"""Tests of docs/vectors.json against the product and against the stand-alone verifier, which shares no code
+with it.
+"""
 
 import json
 from base64 import b64encode

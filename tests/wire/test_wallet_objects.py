@@ -1,4 +1,6 @@
-"""Tokens of wallets' users, and the texts that bind a wallet's ceremony: one meaning each, or a refusal."""
+"""Tests of wallet users' tokens and the documents that bind a wallet's ceremony: each has one meaning or is
+refused.
+"""
 
 from base64 import urlsafe_b64encode
 from typing import Any

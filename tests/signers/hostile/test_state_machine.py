@@ -1,7 +1,7 @@
-"""A generated hostile coordinator gets no signature share that the model forbids.
+"""Tests of a generated hostile coordinator: it must obtain no signature share that the model forbids.
 
-`bin/test` runs a short search with a fixed seed. `bin/hostile-coordinator` runs the long one, and shows that
-the search finds each of four faults by itself when its fix is taken out.
+`bin/test` runs a short search with a fixed seed. `bin/hostile-coordinator` runs the long search, and shows
+that the search finds each of four faults when its fix is removed.
 """
 
 import logging
