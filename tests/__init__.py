@@ -1,4 +1,6 @@
-"""Tests have an environment of their own; what they start of the product runs in the one that users have."""
+"""The test suite. It has its own virtual environment, but starts the product's processes in the users'
+environment.
+"""
 
 from quickstart import processes
 

@@ -1,4 +1,4 @@
-"""Which tests are slow, and how one that commits leaves the database: empty, and soon."""
+"""Project-wide pytest hooks and fixtures: markers for slow tests, test order, and fast database cleanup."""
 
 import gc
 import secrets
@@ -34,7 +34,7 @@ hypothesis_settings.load_profile("quorate")
 
 
 def pytest_configure() -> None:
-    """In both lanes: nothing here is kept, and to hash a password as the product does takes a second."""
+    """Make password hashing and middleware startup cheap. Real password hashing takes a second per call."""
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
     # The same for passwords of nodes and of their backups, where a test names no cost.
     KdfCost.__init__.__defaults__ = 1, 8192
@@ -51,7 +51,10 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 def _pair_setup(curves: Collection[str], holders: int) -> PairSetup:
-    """Without pairs for ECDSA, as large groups are: they take most of a KeyGen, and few tests sign so."""
+    """Skip the pairwise ECDSA setup unless the test is marked `paired`.
+
+    Large groups skip it too. It takes most of a KeyGen's time, and few tests sign with ECDSA.
+    """
     return pair_setup_for(curves, holders) if standing.PAIRED else PairSetup.NONE
 
 
@@ -74,7 +77,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection(session: pytest.Session) -> Generator[None, object, object]:
-    """Collecting makes many objects that stay: to look for garbage among them took a third of the time."""
+    """Disable garbage collection while pytest collects tests, where it took a third of the time."""
     gc.disable()
     try:
         _import_the_second_half(session.config)
@@ -87,8 +90,11 @@ def pytest_collection(session: pytest.Session) -> Generator[None, object, object
 
 
 def _import_the_second_half(config: pytest.Config) -> None:
-    """By every second worker, while the others are at the first: in a fresh clone most of the time goes into
-    compiling, and each keeps what it has compiled for all."""
+    """Import the second half of the test modules in every second worker.
+
+    In a fresh clone most of the collection time is spent compiling. The other workers compile the first half
+    meanwhile, and all workers share the bytecode.
+    """
     worker = getattr(config, "workerinput", {"workerid": "gw0"})["workerid"]
     if int(worker.removeprefix("gw")) % 2 and config.args_source is config.ArgsSource.TESTPATHS:
         files = sorted(path for path in config.rootpath.glob("tests/*/test_*.py"))
@@ -118,9 +124,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.fixture(scope="session")
 def django_db_setup(django_db_setup: None) -> None:
-    """Django truncates every table and then fills those of permissions, which this site does not use, anew.
+    """Speed up the cleanup after tests that commit.
 
-    Both took most of such a test's time. A few rows are deleted faster than a hundred tables are truncated.
+    Django truncates every table and then refills the permission tables, which this project does not use. Both
+    took most of such a test's time. Deleting a few rows is faster than truncating a hundred tables.
     """
     post_migrate.disconnect(create_contenttypes)
     post_migrate.disconnect(dispatch_uid="django.contrib.auth.management.create_permissions")
@@ -129,19 +136,19 @@ def django_db_setup(django_db_setup: None) -> None:
 
 
 def _delete_rows(operations: Any, style: Any, tables: list[str], **options: Any) -> list[str]:
-    """In any order: foreign keys are checked at the end of the transaction."""
+    """Return SQL that empties the tables. The order is irrelevant, because foreign keys are deferred."""
     names = [operations.quote_name(table) for table in tables]
     return ["; ".join(f"DELETE FROM {name}" for name in names)] if names else []  # noqa: S608
 
 
 @pytest.fixture
 def own_rates(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What somebody used up in this test stays here: ids of people come again in others."""
+    """Give the test its own rate limit counters, because user ids repeat between tests."""
     monkeypatch.setattr(rates, "_local", rates._Local())
     monkeypatch.setattr(rates, "_PREFIX", f"{rates._PREFIX}{secrets.token_hex(4)}:")
 
 
 @pytest.fixture(scope="session")
 def template(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Where `RealSite.keyed` makes its nodes, once."""
+    """Return the folder in which `RealSite.keyed` creates its template nodes once per session."""
     return tmp_path_factory.mktemp("keyed") / "nodes"

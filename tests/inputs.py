@@ -1,4 +1,4 @@
-"""Files as people really have them. They lie beside the checkout, where there are any: see `given`."""
+"""Real-world sample files, which are optional and are stored next to the checkout. See `given`."""
 
 import shutil
 from pathlib import Path
@@ -7,13 +7,13 @@ FOLDER = Path(__file__).resolve().parents[1].parent / "shared" / "inputs"
 
 
 def given(*names: str) -> list[list[Path]]:
-    """These files, as the one set of parameters of a test; none in a clone that stands alone."""
+    """Return the files as one pytest parameter set, or no parameter sets if any file is missing."""
     paths = [FOLDER / name for name in names]
     return [paths] if all(path.exists() for path in paths) else []
 
 
 def private(path: Path, folder: Path) -> Path:
-    """A copy that only its owner can read."""
+    """Return a copy of the file that only its owner can read."""
     copy = folder / path.name
     shutil.copy(path, copy)
     copy.chmod(0o600)

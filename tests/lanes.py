@@ -1,4 +1,4 @@
-"""The stages of bin/test as processes: a lane runs its own one after the other, beside other lanes."""
+"""The process runner of bin/test. A lane runs its stages in sequence, and the lanes run in parallel."""
 
 import contextlib
 import ctypes
@@ -17,7 +17,7 @@ LIBC = ctypes.CDLL(None)
 
 
 class Stage(NamedTuple):
-    """arguments: of Python."""
+    """One command of a lane. `arguments` are passed to the Python interpreter."""
 
     name: str
     arguments: Sequence[str]
@@ -30,7 +30,10 @@ class Result(NamedTuple):
 
 
 class Lane:
-    """All its stages run, whatever failed before. quiet: what they print is kept for `tell`."""
+    """A sequence of stages, all of which run even if an earlier stage failed.
+
+    With `quiet`, their output is buffered until `tell` is called.
+    """
 
     def __init__(self, stages: Iterable[Stage], *, quiet: bool = False) -> None:
         self.results: dict[str, Result] = {}
@@ -39,7 +42,7 @@ class Lane:
         self._now: tuple[str, subprocess.Popen[bytes], float] | None = None
 
     def go_on(self) -> bool:
-        """Start the next stage if the last one has ended; False when there is none."""
+        """Start the next stage if the current stage has ended. Return False when all stages have ended."""
         if self._now is not None:
             name, process, began = self._now
             if process.poll() is None:
@@ -63,13 +66,13 @@ class Lane:
         )
 
     def tell(self) -> None:
-        """Print what the stages of a quiet lane said."""
+        """Print the buffered output of a quiet lane."""
         if self._kept is not None:
             self._kept.seek(0)
             print(self._kept.read(), end="", flush=True)
 
     def end(self) -> None:
-        """End what still runs."""
+        """Interrupt the running stage, and kill it if it has not ended after 30 seconds."""
         if self._now is not None and (process := self._now[1]).poll() is None:
             process.send_signal(signal.SIGINT)
             with contextlib.suppress(subprocess.TimeoutExpired):
@@ -78,7 +81,7 @@ class Lane:
 
 
 def run(lanes: Sequence[Lane]) -> dict[str, Result]:
-    """Run all lanes at once; what became of each stage."""
+    """Run all lanes in parallel, and return the result of each stage by name."""
     try:
         while [lane for lane in lanes if lane.go_on()]:
             time.sleep(0.1)
@@ -91,5 +94,5 @@ def run(lanes: Sequence[Lane]) -> dict[str, Result]:
 
 
 def _end_with_parent() -> None:
-    """In the child: SIGTERM when bin/test dies, even by SIGKILL (prctl(2), PR_SET_PDEATHSIG = 1)."""
+    """Make this child get SIGTERM when bin/test dies, even by SIGKILL (prctl(2), PR_SET_PDEATHSIG = 1)."""
     LIBC.prctl(1, signal.SIGTERM)

@@ -1,10 +1,11 @@
 """bin/test: lint, types, migrations, and every test on real Postgres and Redis.
 
-`bin/test [--quick] [pytest arguments]`. --quick leaves out what is marked slow. With pytest arguments the
-tests are those that the arguments choose. `bin/stories` runs this with --stories: what is marked story, and
-once more on SQLite what is marked embedded.
-All stages run, whatever failed before; the exit code is 0 when all passed. Types, migrations and live tests
-run beside the other tests, and what they say comes at the end.
+`bin/test [--quick] [pytest arguments]`. --quick skips tests that are marked slow. With pytest arguments, only
+the selected tests run. `bin/stories` runs this program with --stories: it runs the tests marked story, and
+runs the tests marked embedded again on SQLite.
+
+All stages run even if one fails, and the exit code is 0 if all passed. Types, migrations and live tests run
+in parallel with the other tests, and their output is printed at the end.
 """
 
 import argparse
@@ -35,7 +36,7 @@ _ROOM = 8 << 30
 
 
 def main(arguments: list[str]) -> int:
-    """Run the stages; 0 when all passed, 1 when one failed, 2 when the services could not be had."""
+    """Run the stages. Return 0 if all passed, 1 if one failed, and 2 if the services are unavailable."""
     parser = argparse.ArgumentParser(prog="bin/test", description=__doc__, allow_abbrev=False)
     parser.add_argument("--quick", action="store_true", help="lint, types and the tests not marked slow")
     parser.add_argument("--stories", action="store_true", help=argparse.SUPPRESS)
@@ -70,7 +71,7 @@ def main(arguments: list[str]) -> int:
 
 
 def _memory() -> Path | None:
-    """Where temporary files lie in memory, if there is room: nodes wait for their disk at each commit."""
+    """Return an in-memory folder for temporary files if it has room, because nodes sync at each commit."""
     shared = Path("/dev/shm")
     if os.environ.get("TMPDIR") or not shared.is_dir():
         return None
@@ -111,7 +112,7 @@ def _stories(env: dict[str, str], chosen: list[str]) -> list[Lane]:
 
 
 def _embedded(env: dict[str, str]) -> Stage:
-    """Tests on SQLite; what they need else they must find by themselves."""
+    """Return the stage that runs tests on SQLite. They start any other service that they need themselves."""
     own = env | {
         "DJANGO_SETTINGS_MODULE": EMBEDDED_SETTINGS,
         "QUORATE_STATE": f"{env['QUORATE_STATE']}/embedded",
@@ -122,7 +123,7 @@ def _embedded(env: dict[str, str]) -> Stage:
 
 
 def _marked(marker: str) -> list[str]:
-    """The files that use the marker: to read all the others too would take long."""
+    """Return the test files that use the marker. Collecting all the other files would be slow."""
     files = sorted((ROOT / "tests").glob("*/test_*.py"))
     return [str(file) for file in files if f"pytest.mark.{marker}" in file.read_text()]
 

@@ -1,4 +1,4 @@
-"""What each of pytest's workers runs, and in what order, so that neither workers nor processors wait."""
+"""The pytest-xdist scheduler, which groups and orders tests so that no worker or processor is idle."""
 
 from collections.abc import Iterable
 
@@ -22,19 +22,21 @@ _LONG = (
 
 
 def together(test: str) -> str:
-    """What one worker runs: a file, or a folder of tests/live/, whose tests share live processes."""
+    """Return the test's work unit: its file, or its folder in tests/live/, whose tests share processes."""
     file = test.partition("::")[0]
     folder = file.rpartition("/")[0]
     return folder if folder.startswith(LIVE) else file
 
 
 def place(test: str) -> int:
-    """Where in the order a test belongs."""
+    """Return the test's position in the run order. Long tests come first."""
     return next((number for number, path in enumerate(_LONG) if test.startswith(path)), len(_LONG))
 
 
 class Scheduling(LoadScopeScheduling):
-    """One worker begins with live tests, which wait and share processes, the others with what computes."""
+    """A scheduler that gives the live tests, which mostly wait, to one worker and CPU-bound tests to the
+    others.
+    """
 
     def _split_scope(self, nodeid: str) -> str:
         return together(nodeid)

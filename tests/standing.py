@@ -1,4 +1,6 @@
-"""Costly set-ups run once in a process; later tests get their rows back, and a copy of their objects."""
+"""A cache for costly test setups. Each runs once per process, and later tests get its rows and objects
+back.
+"""
 
 import copy
 from collections.abc import Callable, Hashable, Iterator
@@ -21,7 +23,9 @@ _kept: dict[Hashable, tuple[Any, list[Statement]]] = {}
 
 
 def standing(make: Callable[..., T], *arguments: Hashable) -> T:
-    """What `make` returns and the rows that it leaves; the database must be empty before."""
+    """Return the result of `make(*arguments)` and restore the rows that it wrote. The database must be
+    empty.
+    """
     key = PAIRED, make, *arguments
     if key not in _kept:
         made = make(*arguments)
@@ -35,7 +39,7 @@ def standing(make: Callable[..., T], *arguments: Hashable) -> T:
 
 
 def _as_one(statements: list[Statement]) -> list[Statement]:
-    """Postgres takes them as one text with the values in it: most of the time went into the rest."""
+    """Merge the statements into one SQL text on Postgres, because the round trips took most of the time."""
     if connection.vendor != "postgresql":
         return statements
     with connection.cursor() as cursor:
@@ -43,7 +47,7 @@ def _as_one(statements: list[Statement]) -> list[Statement]:
 
 
 def _inserts() -> Iterator[Statement]:
-    """Statements that bring back every row that there is, and let new ones be numbered after them."""
+    """Yield statements that restore every current row and move the sequences past those rows."""
     filled = []
     for model in apps.get_models(include_auto_created=True):
         rows = [] if model in _FILLED_BY_MIGRATIONS else list(model._base_manager.all())

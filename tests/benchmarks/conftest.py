@@ -1,4 +1,4 @@
-"""A fixture that the tests of vaults have too."""
+"""Re-exports the `tenant` fixture of the vault tests for the benchmark tests."""
 
 from tests.vaults.conftest import tenant
 

@@ -1,1 +1,1 @@
-"""Long searches for faults: each has a command in bin/ and a short version among the tests."""
+"""Long-running fault searches. Each has a command in bin/ and a short version in the test suite."""

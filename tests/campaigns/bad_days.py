@@ -1,6 +1,7 @@
-"""What goes wrong in years of running a site: each case on a whole production stack, which then goes on.
+"""Operational failures that occur over years of running a coordinator.
 
-`bin/bad-days` runs all cases.
+Each case runs on a complete production stack, which must keep working afterwards. `bin/bad-days` runs all
+cases.
 """
 
 import argparse
@@ -25,7 +26,7 @@ _PATIENCE_S = 180.0
 
 
 def older_dump(stack: Stack) -> str:
-    """The database is restored from before a Refresh, a change of the policy and a new group."""
+    """Restore the database from a dump that predates a Refresh, a policy change and a new group."""
     vault_id, main = stack.main_key("Treasury", HOLDERS)
     stack.pin_anchor(vault_id, ["dave"])
     stack.shell('pg_dump --format=custom --file quorate.dump "$DATABASE_URL"')
@@ -72,7 +73,7 @@ def _succeeds(stack: Stack, vault_id: str, request_id: str) -> None:
 
 
 def _documented(first: str) -> str:
-    """The lines of the manual from the one that begins with `first`, but for systemd's and its settings."""
+    """Return the manual's shell block that contains `first`, without its systemd and settings lines."""
     page = (ROOT / "docs" / "failures.md").read_text()
     [block] = [each for each in re.findall(r"```sh\n(.*?)```", page, re.S) if first in each]
     return "\n".join(line for line in block.splitlines() if not line.startswith(("systemctl", "set -a")))

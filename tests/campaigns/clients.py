@@ -1,10 +1,11 @@
-"""The vendors' own clients, unchanged, each on the same running demo, and a table of what they did.
+"""Runs the unmodified SDKs of Cobo and Dynamic against one running demo, and prints a table of the results.
 
-A client of the API under /v2 makes a vault, a group and a key that nodes approve, reads lists, and hears an
-error. One of the wallets' API gives a wallet new shares, together with its user's device. The demo is that of
-bin/quickstart, in a folder that goes away.
+An SDK for the API under /v2 creates a vault, a group and a key that nodes approve, reads lists, and receives
+an error. An SDK for the wallet API refreshes a wallet's shares together with the user's device. The demo is
+that of bin/quickstart, in a temporary folder.
 
-Ends with 0 where all that ran passed, and with 1 where one failed, none ran or the demo did not start.
+Exits with status 0 if every SDK that ran passed, and with 1 if one failed, none ran or the demo did not
+start.
 """
 
 import argparse
@@ -31,7 +32,11 @@ _FAILURES = (AssertionError, LookupError, TypeError, ValueError, OSError, subpro
 
 @dataclass(frozen=True)
 class Api:
-    """told: what its clients need of quickstart.json; did: what one has done, or AssertionError."""
+    """An API that SDKs are tested against.
+
+    `told` extracts the SDK's settings from quickstart.json. `did` checks the SDK's results and returns a
+    summary, or raises AssertionError.
+    """
 
     told: Callable[[dict[str, Any]], dict[str, Any]]
     did: Callable[[Seen], str]
@@ -39,7 +44,9 @@ class Api:
 
 @dataclass(frozen=True)
 class Client:
-    """environment: the folder that bin/_bootstrap.py makes for it; None: no lock names the client."""
+    """An SDK to test. `environment` is the folder that bin/_bootstrap.py builds, or None if no lock file has
+    it.
+    """
 
     name: str
     version: str
@@ -93,7 +100,7 @@ WALLETS = Api(lambda record: record["waas"], _refreshed)
 
 
 def clients() -> list[Client]:
-    """All that the vendors publish."""
+    """Return all SDKs that Cobo and Dynamic publish."""
     packages = json.loads((ROOT / "tests" / "sdk" / "javascript" / "package.json").read_text())[
         "dependencies"
     ]
@@ -114,7 +121,7 @@ def clients() -> list[Client]:
 
 
 def attempt(client: Client, record: dict[str, Any]) -> tuple[str, str]:
-    """How it ended, and what it did or why it did not."""
+    """Run one SDK, and return its result with a summary or the reason for the failure."""
     if client.environment is None:
         return NOT_RUN, "no lock in requirements/ brings this client"
     # Written when all of it is installed.
@@ -127,7 +134,9 @@ def attempt(client: Client, record: dict[str, Any]) -> tuple[str, str]:
 
 
 def try_all(chosen: Sequence[Client], record: dict[str, Any]) -> int:
-    """Print the table, a line as soon as it is known, and below it all that failed clients said."""
+    """Run the SDKs and print one table row for each, then the errors of the failures. Return the exit
+    code.
+    """
     heads = ("client", "version", "language")
     columns = [heads, *((each.name, each.version, each.language) for each in chosen)]
     widths = [max(map(len, column)) for column in zip(*columns, strict=True)]
@@ -151,7 +160,7 @@ def try_all(chosen: Sequence[Client], record: dict[str, Any]) -> int:
 
 @contextmanager
 def demo(folder: Path) -> Iterator[dict[str, Any]]:
-    """A finished demo that runs on: its quickstart.json. Raises ProcessDied where it fails."""
+    """Run the demo until it is ready, and yield its quickstart.json. Raise ProcessDied if it fails."""
     processes = Processes(folder)
     state = folder / "state"
     command = (str(ROOT / "bin" / "quickstart"), "--state", str(state), "--port", "0")

@@ -1,9 +1,9 @@
-"""Build the image of docker/Dockerfile, and run from it what docker/compose.yaml says: migrate, site, worker,
-sweeper, the demo's three nodes and the service signer, until a KeyGen is Success.
+"""Build the image of docker/Dockerfile, and run the services of docker/compose.yaml from it until a KeyGen
+succeeds: migrate, site, worker, sweeper, the demo's three nodes and the service signer.
 
-No container engine is needed: buildah builds and runs, on a base that debootstrap makes from this machine's
-Debian packages. Needs root and about 4 GB in the folder for temporary files ($TMPDIR). Ends with 0 where all
-of that held, with 1 where it did not, and with 2 where the tools cannot be had.
+No container engine is needed: buildah builds and runs the image, on a base that debootstrap makes from this
+machine's Debian packages. Needs root and about 4 GB in the folder for temporary files ($TMPDIR). Exits with
+status 0 on success, 1 if a step failed, and 2 if the tools are unavailable.
 """
 
 import argparse
@@ -42,11 +42,11 @@ _CLONE_NEWNET, _SIOCSIFFLAGS, _IFF_UP = 0x40000000, 0x8914, 1
 
 
 class Broken(AssertionError):
-    """A step failed; the message ends with what its program printed."""
+    """A step failed. The message ends with the output of its program."""
 
 
 class Workshop:
-    """buildah with a storage of its own in `folder`, and with this machine's sources of packages."""
+    """A buildah runner with private storage in `folder` and this machine's package sources."""
 
     def __init__(self, folder):
         self.folder = folder
@@ -58,11 +58,11 @@ class Workshop:
         return (*self._buildah, *map(str, arguments))
 
     def call(self, *arguments):
-        """Run buildah; returns what it printed."""
+        """Run buildah and return its output."""
         return self._run(self.command(*arguments))
 
     def debian(self):
-        """A base image of this machine's own Debian release."""
+        """Build a base image of this machine's Debian release, and return its id."""
         release = platform.freedesktop_os_release().get("VERSION_CODENAME", "")
         targets = ("apt-get", "indextargets", "--format", "$(CODENAME) $(COMPONENT) $(REPO_URI)")
         archives = [line.split() for line in self._run((*targets, "Created-By: Packages")).splitlines()]
@@ -82,7 +82,7 @@ class Workshop:
         return self.call("commit", "--quiet", "--rm", container, "localhost/quorate-base").strip()
 
     def build(self, base):
-        """The image, as `docker build` makes it."""
+        """Build the image in the way that `docker build` does."""
         self.call(
             *("build", "--isolation", "chroot", "--format", "docker", "--pull-never"),
             *("--build-arg", f"PYTHON_IMAGE={base}", *self._pip_secrets()),
@@ -91,7 +91,9 @@ class Workshop:
         )
 
     def _pip_secrets(self):
-        """pip's settings of this machine, for the one step that downloads packages."""
+        """Return options that pass this machine's pip settings as secrets to the step that downloads
+        packages.
+        """
         printed = self._run((sys.executable, "-m", "pip", "config", "list"))
         # The environment comes first there, and counts most.
         lines = reversed(re.findall(r"^[\w:]+\.([\w-]+)=(.*)$", printed, re.MULTILINE))
@@ -119,14 +121,16 @@ class Workshop:
         return done.stdout
 
     def _hidden(self, text):
-        """Without the addresses of this machine's archives, which may hold a password."""
+        """Remove the URLs of this machine's package mirrors from the text, because they may contain a
+        password.
+        """
         text = re.sub(r"\b(https?)://\S+", r"\1://...", text)
         for host in self._hosts:
             text = text.replace(host, "...")
         return text
 
     def check_nothing_stayed(self, root):
-        """No file of the image names the archives that its packages came from."""
+        """Check that no file in the image names the mirrors that its packages came from."""
         for host in self._hosts:
             search = ("grep", "-rlF", "--", host, ".")
             found = subprocess.run(search, cwd=root, capture_output=True, text=True, check=False).stdout
@@ -135,7 +139,9 @@ class Workshop:
 
 
 class Containers(Boot):
-    """The services from the image, confined as the compose file says as far as buildah can."""
+    """The services run from the image, with as many of the compose file's restrictions as buildah
+    supports.
+    """
 
     patience_s = 300.0
 
@@ -152,7 +158,7 @@ class Containers(Boot):
         self._began = time.time()
 
     def _make_volume(self, name, target):
-        """A named volume is new as the folder in the image is: with its owner and its mode."""
+        """Create a named volume with the owner and mode of its mount point in the image, as Docker does."""
         volume, like = self.volumes[name], (self.root / target.lstrip("/")).stat()
         volume.mkdir(parents=True, exist_ok=True)
         os.chown(volume, like.st_uid, like.st_gid)
@@ -169,13 +175,13 @@ class Containers(Boot):
             super().up(name)
 
     def start_redis(self):
-        """By the command of the compose file, with its secret."""
+        """Start Redis with the command and the secret from the compose file."""
         program, file = self.services["redis"]["command"]
         configuration = file.replace("/run/secrets", str(self.secrets))
         self.processes.start("redis", programs.redis().command(program, configuration))
 
     def check_nothing_was_written(self):
-        """What a file system that is read-only would have refused."""
+        """Check that no service wrote a file that a read-only file system would have refused."""
         user = int(self.services["site"]["user"].split(":")[0])
         entries = ((path, path.lstat()) for path in self.root.rglob("*"))
         written = [path for path, entry in entries if entry.st_uid == user and entry.st_mtime > self._began]
@@ -185,7 +191,7 @@ class Containers(Boot):
 
 
 def run_options(service, secrets, volumes):
-    """A service of the compose file as options of `buildah run`."""
+    """Translate a service of the compose file into options for `buildah run`."""
     options = ["--user", service["user"]]
     options += [word for name in service["cap_drop"] for word in ("--cap-drop", name.lower())]
     for name, value in service.get("environment", {}).items():
@@ -210,7 +216,7 @@ def timed(say, what):
 
 
 def leave_the_network():
-    """From here on this process and its children have a loopback of their own, with every port free."""
+    """Move this process and its future children into a network namespace that has only loopback."""
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(_CLONE_NEWNET) != 0:
         raise ServiceError(f"no network namespace: {os.strerror(ctypes.get_errno())}")
@@ -219,7 +225,7 @@ def leave_the_network():
 
 
 def run(base, folder, say):
-    """Every stage, the first that fails raises."""
+    """Run every stage. The first failure raises an exception."""
     workshop = Workshop(folder)
     if base:
         with timed(say, f"base: {base}"):
@@ -246,7 +252,7 @@ def run(base, folder, say):
 
 
 def confine(folder, arguments):
-    """Run the stages where the kernel ends every process and every mount, whatever way they end."""
+    """Run the stages in new PID and mount namespaces, so that the kernel cleans up however they end."""
     own = ("unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child")
     itself = (sys.executable, "-m", "tests.campaigns.image", "--inside", str(folder), *arguments)
     unwanted = [folder] if _CACHE.exists() else [folder, _CACHE]
@@ -266,7 +272,7 @@ def confine(folder, arguments):
 
 
 def inside(folder, base):
-    """The stages; the exit status of the command."""
+    """Run the stages and return the command's exit status."""
     os.environ["TMPDIR"] = tempfile.tempdir = str(folder)
     began = time.monotonic()
     try:

@@ -1,13 +1,12 @@
-"""kill -9 of every process at every phase of a Refresh and of a Recovery, and while callers have things
-signed: the kill matrix.
+"""The kill matrix: kill -9 of every process in every phase of a Refresh and a Recovery, and during signing.
 
-A gate in the network holds one node's message, so that the request stands still in exactly one phase while
-another process is killed; the database is asked to prove it. The process comes back, the gate opens, and the
-request must end in Success or in an explained failure. Then every member of the group must hold the epoch
-that the coordinator shows, in its own store, and a further Refresh with these shares must succeed with the
-same root keys: the old epoch is usable, or the new one is, never neither (R25, R26).
+A proxy holds back one node's message, so that the request stays in exactly one phase while another process is
+killed. A database query confirms the phase. Then the process restarts, the message is released, and the
+request must end in Success or in a failure with a reason. Afterwards every group member must have the
+coordinator's epoch in its own store, and another Refresh with these shares must succeed with the same root
+keys. So either the old epoch or the new epoch is always usable (R25, R26).
 
-`bin/kill-matrix` runs all cells and prints the table; then come the signatures (kill_signing.py).
+`bin/kill-matrix` runs all cells and prints the table. Then it runs the signing cases of kill_signing.py.
 """
 
 import argparse
@@ -44,12 +43,12 @@ SETTINGS: dict[str, Any] = {
 
 
 class CellFailed(AssertionError):
-    """What a cell promised did not hold."""
+    """A check of a matrix cell failed."""
 
 
 @dataclass(frozen=True)
 class Cell:
-    """One kill: of which process, in which phase of which request."""
+    """One matrix cell: which process is killed, in which phase of which request type."""
 
     type: str
     victim: str
@@ -61,7 +60,9 @@ class Cell:
 
 @dataclass(frozen=True)
 class Outcome:
-    """epoch: "new" or "old", which one is usable; state: what became of the request."""
+    """The result of a cell. `epoch` is the usable epoch, "new" or "old", and `state` is the request's final
+    state.
+    """
 
     epoch: str
     state: str
@@ -72,7 +73,9 @@ def all_cells() -> list[Cell]:
 
 
 class KillMatrix:
-    """Runs cells on one live stack, which must have servers of its own to be killed."""
+    """A runner for cells on one live stack, which needs its own Postgres and Redis so that they can be
+    killed.
+    """
 
     def __init__(self, stack: Stack) -> None:
         self._stack = stack
@@ -80,7 +83,7 @@ class KillMatrix:
         self._made = 0
 
     def run(self, cell: Cell) -> Outcome:
-        """Raises CellFailed."""
+        """Run one cell. Raise CellFailed if a check fails."""
         vault_id, group_id = self._prepare(cell)
         before, keys = self._epoch(vault_id, group_id), self._keys(vault_id)
         members = MAIN if cell.type == "Refresh" else NEW_MAIN
@@ -105,7 +108,7 @@ class KillMatrix:
     # one cell, step by step
 
     def _prepare(self, cell: Cell) -> tuple[str, str]:
-        """A vault whose Main group can be refreshed or recovered."""
+        """Return the ids of a vault and its Main group, ready to be refreshed or recovered."""
         if cell.type == "Refresh" and self._refreshed is not None:
             return self._refreshed  # whichever epoch the last cell left is what this one begins with
         self._made += 1
@@ -142,7 +145,7 @@ class KillMatrix:
         self._stack.wait_for(lambda: self._phase_now(request_id, cell.phase), f"{cell} to stand still")
 
     def _phase_now(self, request_id: str, phase: str) -> bool:
-        """Whether the database says that the request stands in this phase."""
+        """Return whether the database shows the request in this phase."""
         if phase == "approval":
             query = "SELECT count(*) FROM tss_tssrequest WHERE id = %s AND state = 'AwaitingApproval'"
             return self._stack.sql(query, request_id) == [(1,)]
@@ -181,7 +184,7 @@ class KillMatrix:
         return Outcome("new" if after > before else "old", request["state"])
 
     def _members_agree(self, cell: Cell, vault_id: str, group_id: str) -> None:
-        """Every member has the coordinator's epoch in its own store, with the same root keys."""
+        """Wait until every member has the coordinator's epoch in its own store."""
         epoch = self._epoch(vault_id, group_id)
         path = f"/wallets/mpc/vaults/{vault_id}/key_share_holder_groups/{group_id}"
         ids = {holder["tss_node_id"] for holder in self._stack.api.get(path)["key_share_holders"]}
@@ -206,12 +209,12 @@ def require(cell: Cell, condition: bool, words: str) -> None:
 
 
 def process_of(victim: str) -> str:
-    """The name of the victim's process in the stack."""
+    """Return the name of the victim's process in the stack."""
     return victim if victim in SERVERS else f"node-{victim}"
 
 
 def table(outcomes: dict[Cell, Outcome | Exception]) -> str:
-    """The matrix as text: one block a request type, a row a victim, a column a phase."""
+    """Format the matrix with a block per request type, a row per victim and a column per phase."""
     lines = []
     for type in VICTIMS:
         lines += [f"{type:<12}" + "".join(f"{phase:>11}" for phase in PHASES)]
@@ -226,7 +229,9 @@ def table(outcomes: dict[Cell, Outcome | Exception]) -> str:
 
 
 def campaign(cells: list[Cell], say: Callable[[str], None]) -> dict[Cell, Outcome | Exception]:
-    """Run cells one after the other; a broken one gets a new stack, so that it spoils no other."""
+    """Run the cells in sequence. After a failure a new stack is started, so that other cells are
+    unaffected.
+    """
     outcomes: dict[Cell, Outcome | Exception] = {}
     waiting = list(cells)
     while waiting:

@@ -1,7 +1,7 @@
-"""What the machines under a site do to it in a bad month: each case goes on by itself, or says who does what.
+"""Infrastructure faults under a coordinator. In each case it must recover by itself or report the cause.
 
-Postgres starts anew, with a node's store in it; Redis is full; clocks differ, and are set while holders work.
-`bin/bad-days --only machines` plays all cases on one production stack.
+Postgres restarts while it holds a node's store, Redis runs out of memory, and clocks are skewed or change
+during a ceremony. `bin/bad-days --only machines` runs all cases on one production stack.
 """
 
 import subprocess
@@ -31,14 +31,14 @@ _SETTLE_S = 4.0
 
 
 class _Machines:
-    """Plays cases on a live stack that has one key."""
+    """The cases, run on a live stack that has one key."""
 
     def __init__(self, stack: Stack) -> None:
         self._stack = stack
         self._vault, self._group = stack.main_key("a bad month", MAIN)
 
     def postgres_starts_anew(self) -> str:
-        """The node is the same process, and nobody else can be it."""
+        """Restart Postgres. The node's process must survive, and a second instance must still be refused."""
         node = self._stack.processes.children[f"node-{IN_POSTGRES}"]
         assert self._stack.postgres is not None
         self._stack.postgres.stop()
@@ -51,7 +51,7 @@ class _Machines:
         return "goes on"
 
     def redis_is_full(self) -> str:
-        """Calls are answered and approvals counted; what needs a worker waits, and /readyz says for whom."""
+        """Fill Redis. Requests and approvals still work, worker jobs wait, and /readyz names Redis."""
         client = redis.Redis.from_url(self._stack.redis_url)
         client.config_set("maxmemory", 1)
         request_id = self._stack.native(self._vault, "Refresh", self._group)
@@ -70,7 +70,7 @@ class _Machines:
         return self._with_sweeps(BEAT, -600)
 
     def redis_is_set_back(self) -> str:
-        """Nobody waits for ten minutes until it may call again."""
+        """Set the Redis clock back. No client may have to wait ten minutes for its rate limit."""
         with set_by(REDIS, -600):
             self._refreshes()
             self._is_well()
@@ -78,7 +78,7 @@ class _Machines:
         return "goes on"
 
     def database_is_set_during_a_ceremony(self) -> str:
-        """By more than a ceremony may take: nobody was silent for so long."""
+        """Advance the database clock past the ceremony deadline. This must not count as a timeout."""
         with self._stack.proxies[HELD].holding(carries_round(1)) as gate:
             request_id = self._stack.native(self._vault, "Refresh", self._group)
             assert gate.hit.wait(60), "the ceremony never reached the round"
@@ -93,7 +93,7 @@ class _Machines:
         return "/readyz names the clock; goes on"
 
     def web_is_far_off(self) -> str:
-        """Nodes cannot call, and say that it may be the clock; when it is right again they go on."""
+        """Skew the web clock. Nodes must report the clock, and continue once it is correct again."""
         with set_by(WEB, 900):
             node = self._stack.processes.children[f"node-{HELD}"]
             self._stack.wait_for(lambda: "far from this clock" in node.log_tail(), "a node to say why")
@@ -144,7 +144,7 @@ CASES: tuple[Callable[[_Machines], str], ...] = (
 
 @contextmanager
 def set_by(clock: Clock, seconds: int) -> Iterator[None]:
-    """A clock that is wrong for a while."""
+    """Offset the clock for the duration of the block."""
     clock.set(seconds)
     try:
         yield
@@ -154,7 +154,7 @@ def set_by(clock: Clock, seconds: int) -> Iterator[None]:
 
 
 def play(stack: Stack) -> str:
-    """Play all cases on a stack with SETTINGS; what came of each is printed. Raises AssertionError."""
+    """Run all cases on a stack with `SETTINGS` and print each result. Raise AssertionError if any fails."""
     machines, broken = _Machines(stack), 0
     for case in CASES:
         began = time.monotonic()

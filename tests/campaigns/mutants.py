@@ -1,20 +1,21 @@
-"""Breaks the checks that guard keys, money and privacy, one at a time, and sees whether a test notices.
+"""Mutation testing: breaks the checks that guard keys, money and privacy, one at a time, and reports whether
+a test fails.
 
     bin/mutants [MODULE...] [--minutes N] [--quick] [--only REGEX] [-k TESTS] [--list]
 
-Each module of HELD has the test files that hold it: what a node checks, decides, keeps and erases; how
-votes are counted, how requests end, and who deals after a failure; which address gets a webhook, and what
-the audit log proves.
+HELD lists the modules and the test files that cover them: what a node checks, decides, stores and erases; how
+votes are counted, how requests end, and who deals after a failure; which addresses get webhooks; and what the
+audit log proves.
 
-What the tests let live is compared with tests/campaigns/survivors.toml, which says why it may. Ends with 0
-where everything was tried and each survivor has its reason, with 1 where one has none, with 2 where tests
-fail without any change, and with 3 where something is still to be tried. What was found is kept in
-.cache/mutants: the next run goes on from there, and tries again what was in a function that has changed
-since, and what has survived if a test has. Commit tests/campaigns/settled.json, and other machines go on from
-there too.
+Surviving mutants are compared with tests/campaigns/survivors.toml, which gives the reason why each may
+survive. Exits with status 0 if every mutant was tried and each survivor has a reason, 1 if a survivor has no
+reason, 2 if tests fail without any mutation, and 3 if mutants are still untried. Results are cached in
+.cache/mutants. The next run continues from there. It retries the mutants of changed functions, and the
+survivors if a test has changed. Commit tests/campaigns/settled.json to share the progress with other
+machines.
 
-It runs in a network namespace of its own that has loopback alone, for without its guard a test would connect
-to the addresses that it names.
+It runs in a network namespace that has only loopback, because with a broken guard a test would connect to the
+addresses that it names.
 """
 
 import argparse
@@ -127,7 +128,7 @@ _GET_FLAGS, _SET_FLAGS, _UP = 0x8913, 0x8914, 1  # SIOCGIFFLAGS, SIOCSIFFLAGS, I
 
 
 def main(arguments: list[str]) -> int:
-    """Try the mutants of the modules that are named, or of all."""
+    """Try the mutants of the named modules, or of all modules."""
     parser = argparse.ArgumentParser(
         prog="bin/mutants", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
@@ -173,7 +174,7 @@ class Exposed(Exception):
 
 
 def _enter(arguments: list[str]) -> int:
-    """The same command in a network namespace, and a mount namespace in which a module can be covered."""
+    """Run the same command in a network namespace, and in a mount namespace where modules can be replaced."""
     rights = [] if os.geteuid() == 0 else ["--map-current-user", "--keep-caps"]
     command = [
         "unshare",
@@ -189,7 +190,7 @@ def _enter(arguments: list[str]) -> int:
 
 
 def raise_loopback() -> None:
-    """Raise lo. Raises Exposed when another interface is up."""
+    """Bring up the loopback interface. Raise `Exposed` if another interface is up."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as any_socket:
 
         def flags(name: str, request: int = _GET_FLAGS, value: int = 0) -> int:
@@ -205,7 +206,7 @@ def raise_loopback() -> None:
 
 
 def _try_all(modules: list[str], until: float, choice: list[str]) -> list[str]:
-    """Returns modules that could not be tried."""
+    """Try the mutants of all modules, and return the modules whose tests fail without any mutation."""
     failing: list[str] = []
     with contextlib.ExitStack() as stack:
         env = os.environ | {
@@ -228,7 +229,9 @@ def _try_all(modules: list[str], until: float, choice: list[str]) -> list[str]:
 
 @contextlib.contextmanager
 def _covered(modules: list[str]) -> Iterator[Path]:
-    """A folder with copies of the modules, which processes in this namespace alone see in their places."""
+    """Yield a folder with copies of the modules, which are bind-mounted over the originals in this
+    namespace.
+    """
     with tempfile.TemporaryDirectory(prefix="quorate-") as folder, contextlib.ExitStack() as mounts:
         # What runs as another user reads it too.
         os.chmod(folder, 0o755)  # noqa: S103
@@ -243,7 +246,7 @@ def _covered(modules: list[str]) -> Iterator[Path]:
 def _try(
     modules: list[str], tests: tuple[str, ...], env: dict[str, str], covers: Path, choice: list[str]
 ) -> bool:
-    """Whether the tests pass as things are, without which nothing is tried."""
+    """Try the mutants of these modules. Return False, and try none, if the tests fail without a mutation."""
     print(f"=== {', '.join(modules)}", flush=True)
     command = [
         *(sys.executable, "-m", "pytest", "-q", "--numprocesses=0", "-p", "tests.campaigns.trials"),

@@ -1,7 +1,7 @@
-"""What bin/mutants breaks: each change takes one check out of a function, or lets it always hold.
+"""The mutation operators of bin/mutants. Each removes one check from a function or makes it always pass.
 
-Texts and numbers are left alone. The operators of cosmic-ray do part of it: a loop that never runs, a handler
-that does not catch, a limit that is off by one. Those here do the rest, on the same trees (parso).
+Strings and numbers are not mutated. The operators of cosmic-ray provide loops that never run, handlers that
+do not catch, and limits that are off by one. The operators here provide the rest, on the same parso trees.
 """
 
 from collections.abc import Callable, Iterator
@@ -20,9 +20,10 @@ from parso.tree import NodeOrLeaf
 
 
 class Change(NamedTuple):
-    """Another text from the beginning of one node to the end of another.
+    """A replacement of the text from the start of `first` to the end of `last`.
 
-    seen_in: the block that a test must come to, as things are, to notice; None for the changed statement.
+    `seen_in` is the block that a test must reach in the original code to detect the change. None means the
+    changed statement itself.
     """
 
     first: NodeOrLeaf
@@ -37,9 +38,9 @@ _SAYS_ONLY = {"log", "print"}
 
 
 def condition_never(node: NodeOrLeaf) -> Iterator[Change]:
-    """What a condition guards is not done, and what it refuses goes through.
+    """Replace a condition with False.
 
-    Not of `a or b`: who notices that a part is gone notices this.
+    `a or b` is skipped, because a test that detects a dropped operand also detects this change.
     """
     for condition, guarded in _conditions(node):
         if condition.type != "or_test":
@@ -47,16 +48,20 @@ def condition_never(node: NodeOrLeaf) -> Iterator[Change]:
 
 
 def condition_always(node: NodeOrLeaf) -> Iterator[Change]:
-    """Not where that only refuses, for what passes at all would notice, and not of `a and b`, as above."""
+    """Replace a condition with True.
+
+    A condition that only guards a `raise` is skipped, because any passing test would detect the change. `a
+    and b` is skipped, because dropping an operand covers it.
+    """
     for condition, guarded in _conditions(node):
         if node.type != "while_stmt" and condition.type != "and_test" and not _refuses(guarded):
             yield Change(condition, condition, "True")
 
 
 def part_dropped(node: NodeOrLeaf) -> Iterator[Change]:
-    """One part of a compound check, or one set that is taken off another, is gone.
+    """Drop one operand of a compound condition, or of a set difference or intersection.
 
-    Without its question for None a check ends in an error, which lets nothing through either.
+    Comparisons with None stay. Without them the check raises an error, which lets nothing through either.
     """
     if node.type in ("or_test", "and_test"):
         # Without a part `a or b` holds less often, `a and b` more often.
@@ -70,7 +75,7 @@ def part_dropped(node: NodeOrLeaf) -> Iterator[Change]:
 
 
 def filter_dropped(node: NodeOrLeaf) -> Iterator[Change]:
-    """A query asks for one thing less: whose a row is, as a rule."""
+    """Drop one keyword from a query filter, which is usually the row's owner."""
     if node.type == "trailer" and _is_query(node) and _is_named(node.children[1]):
         yield Change(node.children[1], node.children[1], "")
     elif node.type == "arglist" and _is_query(node.parent):
@@ -78,14 +83,14 @@ def filter_dropped(node: NodeOrLeaf) -> Iterator[Change]:
 
 
 def answer_fixed(node: NodeOrLeaf) -> Iterator[Change]:
-    """A function that answers yes or no always says the same."""
+    """Make a function that returns a boolean always return True, or always False."""
     if node.type == "return_stmt" and _is_verdict(node.children[1]):
         yield Change(node.children[1], node.children[1], "True")
         yield Change(node.children[1], node.children[1], "False")
 
 
 def call_removed(node: NodeOrLeaf) -> Iterator[Change]:
-    """What is called for its effect, a check as a rule, is not called."""
+    """Remove a call that is made for its side effect, which is usually a check."""
     if node.type == "simple_stmt" and _is_call(node.children[0]):
         names = {leaf.value for part in node.children[0].children[:-1] for leaf in _names(part)}
         if not names & _SAYS_ONLY:
@@ -93,7 +98,7 @@ def call_removed(node: NodeOrLeaf) -> Iterator[Change]:
 
 
 def raise_removed(node: NodeOrLeaf) -> Iterator[Change]:
-    """Nothing is raised. Where a condition guards just this, `condition_never` does the same."""
+    """Remove a `raise`, unless it is alone under a condition, which `condition_never` covers."""
     if node.type != "simple_stmt" or not _is_raise(node.children[0]):
         return
     block = node.parent if node.parent.type == "suite" else node
@@ -123,10 +128,10 @@ OF_COSMIC_RAY = (
 
 @dataclass(frozen=True)
 class Mutant:
-    """A module with one check broken.
+    """A module with one broken check.
 
-    change: what to know it by; line: where its statement begins; seen_at: the line that a test must come to,
-    as things are, to notice; function: the text of the function as it is.
+    `change` identifies the mutant, and `line` is where its statement begins. `seen_at` is the line that a
+    test must reach in the original code to detect it. `function` is the original text of the function.
     """
 
     change: str
@@ -137,7 +142,7 @@ class Mutant:
 
 
 def mutants(code: str) -> list[Mutant]:
-    """All inside of a module's functions, in the order of their lines."""
+    """Return all mutants inside the module's functions, in line order."""
     nodes = [(node, _function(node)) for node in ast_nodes(get_ast(code))]
     found: dict[str, Mutant] = {}
     for node, function, seen_in, mutated in (*_by_own(code, nodes), *_by_cosmic_ray(code, nodes)):
@@ -168,7 +173,9 @@ def _by_own(code: str, nodes: Nodes) -> Iterator[Broken]:
 
 
 def _by_cosmic_ray(code: str, nodes: Nodes) -> Iterator[Broken]:
-    """It parses its text anew for each change, so it gets one function or class at a time."""
+    """Yield the mutants of cosmic-ray. It gets one function or class at a time, because it reparses for each
+    change.
+    """
     begin = 0
     for top, group in groupby(nodes[1:], key=lambda each: _outermost(each[0])):
         end = begin + len(top.get_code())
@@ -183,14 +190,14 @@ def _by_cosmic_ray(code: str, nodes: Nodes) -> Iterator[Broken]:
 
 
 def _outermost(node: NodeOrLeaf) -> NodeOrLeaf:
-    """The statement of the module that the node is in."""
+    """Return the top-level statement that contains the node."""
     while node.parent.parent is not None:
         node = node.parent
     return node
 
 
 def _conditions(node: NodeOrLeaf) -> Iterator[tuple[NodeOrLeaf, NodeOrLeaf | None]]:
-    """The node's conditions, each with the block that it guards."""
+    """Yield the node's conditions, each with the block that it guards."""
     if node.type in ("if_stmt", "while_stmt"):
         for place, child in enumerate(node.children):
             if getattr(child, "value", "") in ("if", "elif", "while"):
@@ -202,12 +209,12 @@ def _conditions(node: NodeOrLeaf) -> Iterator[tuple[NodeOrLeaf, NodeOrLeaf | Non
 
 
 def _guarded_by(condition: NodeOrLeaf) -> NodeOrLeaf | None:
-    """The block that runs where the condition holds."""
+    """Return the block that runs if the condition is true."""
     return next((block for each, block in _conditions(condition.parent) if each is condition), None)
 
 
 def _dropped(node: NodeOrLeaf, can_go: Callable[[NodeOrLeaf], bool]) -> Iterator[Change]:
-    """Each part of a list, with what is between it and a neighbour."""
+    """Yield changes that each remove one element of a list, together with its separator."""
     parts = node.children
     for place in range(0, len(parts), 2):
         if can_go(parts[place]):
@@ -219,7 +226,7 @@ def _statements(block: NodeOrLeaf) -> list[NodeOrLeaf]:
 
 
 def _refuses(block: NodeOrLeaf | None) -> bool:
-    """Whether a block ends with raise."""
+    """Return whether the block ends with `raise`."""
     if block is None:
         return False
     last = _statements(block)[-1]
@@ -240,7 +247,7 @@ def _is_verdict(node: NodeOrLeaf) -> bool:
 
 
 def _is_query(arguments: NodeOrLeaf) -> bool:
-    """Whether these are the arguments of a method that picks rows."""
+    """Return whether these are the arguments of `filter`, `exclude` or `get`."""
     method = arguments.get_previous_sibling() if arguments.type == "trailer" else None
     picks = method is not None and method.type == "trailer" and arguments.children[0].value == "("
     return picks and getattr(method.children[-1], "value", "") in ("filter", "exclude", "get")
@@ -259,7 +266,7 @@ def _names(node: NodeOrLeaf) -> Iterator[NodeOrLeaf]:
 
 
 def _function(node: NodeOrLeaf) -> str:
-    """The function, with its class, in whose body the node is; "" where there is none."""
+    """Return the qualified name of the function whose body contains the node, or "" if there is none."""
     names, inside = [], False
     while node.parent is not None:
         if node.parent.type == "funcdef":
@@ -271,7 +278,7 @@ def _function(node: NodeOrLeaf) -> str:
 
 
 def _text_around(node: NodeOrLeaf) -> str:
-    """The outermost function that the node is in."""
+    """Return the source of the outermost function that contains the node."""
     function = node
     while node.parent is not None:
         node = node.parent
@@ -287,7 +294,7 @@ def _statement(node: NodeOrLeaf) -> NodeOrLeaf:
 
 
 def _describe(code: str, mutated: str, function: str) -> str:
-    """function: lines before -> lines after, in one line."""
+    """Describe a mutant in one line, as `function: old lines -> new lines`."""
     before, after = code.splitlines(), mutated.splitlines()
     head = next(i for i, pair in enumerate(zip(before, after, strict=False)) if pair[0] != pair[1])
     tail = 0
@@ -298,7 +305,7 @@ def _describe(code: str, mutated: str, function: str) -> str:
 
 
 def _told_apart(found: list[Mutant]) -> list[Mutant]:
-    """Equal changes of equal lines get a number."""
+    """Append a number to mutants that have the same description."""
     seen: dict[str, int] = {}
     apart = []
     for each in found:

@@ -1,4 +1,4 @@
-"""Several versions side by side: released ones, from the project's own history, and today's."""
+"""Helpers that run released versions, taken from the git history, side by side with the current version."""
 
 import importlib.util
 import json
@@ -51,7 +51,7 @@ action = "ask"
 
 
 class Missing(Exception):
-    """What is needed is not here; the message says how to get it."""
+    """A release cannot be checked out or installed. The message says how to fix that."""
 
 
 @dataclass(frozen=True)
@@ -66,7 +66,7 @@ class Program:
         return ("env", "-C", str(self.root), str(self.root / ".venv" / "bin" / "python"), *arguments)
 
     def run(self, *arguments: str, environment: Mapping[str, str] | None = None) -> str:
-        """What it prints. Raises AssertionError with its errors where it fails."""
+        """Run Python in this version and return its output. Raise AssertionError if it fails."""
         done = subprocess.run(
             self.argv(*arguments),
             env={**os.environ, **(environment or {})},
@@ -109,9 +109,9 @@ def documented_way_back(version: str) -> list[tuple[str, str]]:
 
 
 def released(version: str) -> Program:
-    """A released version, unpacked below .cache/, with an environment from its own lock files.
+    """Return a released version, unpacked below .cache/, with an environment built from its own lock files.
 
-    Raises Missing where the history does not reach back to it.
+    Raise `Missing` if the git history does not contain the release.
     """
     commit = RELEASES[version]
     folder = ROOT / ".cache" / "released" / commit[:7]
@@ -141,9 +141,10 @@ def released(version: str) -> Program:
 
 
 class Installation:
-    """A site with holders' nodes in one folder; each program of it may be of another version.
+    """A coordinator and its nodes in one folder. Each process may run a different version.
 
-    environment: of the site's processes. The folder stands for itself and can be moved while nothing runs.
+    `environment` is for the coordinator's processes. The folder is self-contained and can be moved while
+    nothing runs.
     """
 
     def __init__(self, folder: Path, environment: Mapping[str, str] | None = None) -> None:
@@ -174,12 +175,14 @@ class Installation:
         return found
 
     def make_site(self, program: Program) -> None:
-        """Its database, an organisation, an API key, and codes for nodes to enrol with."""
+        """Create the coordinator's database, an organisation, an API key and enrolment codes for the
+        nodes.
+        """
         printed = program.run("-m", "quickstart.site_setup", environment=self._environment)
         (self.folder / "setup.json").write_text(printed)
 
     def start_site(self, program: Program, client: Program | None = None, **settings: str) -> None:
-        """Start it anew as `program`, whose migrations run first. client: whose client is used then."""
+        """Migrate and restart the coordinator as `program`. `client` selects whose API client is used."""
         for name in ("site", "worker", "beat"):
             self._end(name)
         program.run("manage.py", "migrate", "--no-input", environment=self._environment)
@@ -217,7 +220,7 @@ class Installation:
     # nodes
 
     def signer(self, program: Program, name: str, *arguments: str) -> str:
-        """What a command of the node's operator prints."""
+        """Run a command of the node's command line, and return its output."""
         return program.run("-m", "signers", *self._where(name), *arguments)
 
     def _where(self, name: str) -> tuple[str, ...]:
@@ -225,7 +228,7 @@ class Installation:
         return ("--state", str(nodes / name), "--key-file", str(nodes / f"{name}.key"))
 
     def make_nodes(self, program: Program, names: Sequence[str]) -> None:
-        """Identities that are enrolled and have pinned each other."""
+        """Create nodes, enrol them, and let them pin each other."""
         cards = {name: self.folder / "nodes" / f"{name}.card.json" for name in names}
         for name, card in cards.items():
             self.signer(program, name, "init")
@@ -245,7 +248,7 @@ class Installation:
         return str(card["card"]["node_id"])
 
     def start_nodes(self, program: Program, *names: str) -> None:
-        """Start them anew as `program`."""
+        """Restart the nodes as `program`."""
         for name in names:
             self._end(f"node-{name}")
             self.programs[name] = program
@@ -259,7 +262,7 @@ class Installation:
         self.processes.start("wallet-signer", program.argv(*arguments))
 
     def sign_with_wallet(self, device: Program, wallet: Mapping[str, str]) -> None:
-        """The user's device signs with the service; `device`: what runs there."""
+        """Sign a message with a wallet. `device` is the version that runs on the user's device."""
         environment_id, message = wallet["environment_id"], f"by a device of {device.version}"
         token = self._manage("wallets", "token", "--environment", environment_id, "--user", USER)["token"]
         user = User(f"{self.url}/api/v0", environment_id, token, self.folder / "device")
@@ -283,7 +286,7 @@ class Installation:
     # requests
 
     def key_gen(self, name: str, holders: Sequence[str], threshold: int) -> tuple[str, str]:
-        """A new vault and its Main group, which has made a key."""
+        """Create a vault and a Main group, generate its key, and return both ids."""
         vault = self.api.post("/wallets/mpc/vaults", {"name": name, "vault_type": "Org-Controlled"})
         vault_id = str(vault["vault_id"])
         group_id = self.group(vault_id, "MainGroup", holders, threshold)
@@ -310,8 +313,9 @@ class Installation:
     def sign(
         self, vault_id: str, signers: Sequence[str] = (), schemes: Sequence[str] = SCHEMES, **fields: Any
     ) -> list[str]:
-        """A signature of each scheme, verified with libraries that have no part in making it; by which
-        protocols they were made."""
+        """Sign with each scheme, verify with independent libraries, and return the protocols that were
+        used.
+        """
         protocols = []
         for scheme in schemes:
             message = f"{scheme} by {' and '.join(signers) or 'anybody'}".encode()
@@ -355,7 +359,7 @@ class Installation:
         return request
 
     def root_keys(self, vault_id: str) -> dict[str, str]:
-        """Curve -> root key, as the site shows it."""
+        """Return the vault's root keys by curve, as the coordinator shows them."""
         vault = self.api.get(f"/wallets/mpc/vaults/{vault_id}")
         return {each["curve"]: each["root_pubkey"] for each in vault["root_pubkeys"]}
 
@@ -371,7 +375,7 @@ class Installation:
 
 @contextmanager
 def on_postgres(folder: Path) -> Iterator[Installation]:
-    """As in production: Postgres, Redis, a worker and a beat."""
+    """Yield an installation like production: with Postgres, Redis, a Celery worker and beat."""
     with provide_postgres() as postgres, provide_redis() as redis:
         environment = {
             "DJANGO_SETTINGS_MODULE": "config.settings.production",
@@ -387,7 +391,7 @@ def on_postgres(folder: Path) -> Iterator[Installation]:
 
 
 def extract(archive: Path, folder: Path) -> None:
-    """One of the project's own archives."""
+    """Extract a trusted archive that this project made."""
     with tarfile.open(archive) as packed:
         # Debian 12 has Python 3.11.2, before filters came.
         packed.extraction_filter = getattr(tarfile, "tar_filter", None)
@@ -395,14 +399,14 @@ def extract(archive: Path, folder: Path) -> None:
 
 
 def unpack(archive: Path, folder: Path) -> None:
-    """A stored state, private as its programs want it."""
+    """Extract a saved state folder, with the private permissions that the programs require."""
     extract(archive, folder)
     for path in (folder, *folder.rglob("*")):
         path.chmod(0o700 if path.is_dir() else 0o600)
 
 
 def pack(folder: Path, archive: Path) -> None:
-    """A state whose programs have ended, without their logs."""
+    """Archive a state folder without its logs. Its processes must have ended."""
     shutil.rmtree(folder / "logs", ignore_errors=True)
     with tarfile.open(archive, "w:xz", preset=9) as packed:
         packed.add(folder, ".")

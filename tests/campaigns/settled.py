@@ -1,8 +1,7 @@
-"""What bin/mutants need not try again on another machine, and why a change may survive.
+"""The mutation results that are shared between machines, and the reasons why mutants may survive.
 
-settled.json has, by module, a digest for each function all of whose changes were tried, and were caught or
-have a reason in survivors.toml. It counts for just this text of the function, these changes, and reasons for
-the same ones of them.
+For each module, settled.json has a digest of every function whose mutants were all caught or have a reason in
+survivors.toml. The digest covers the function's text, its mutants, and which of them may survive.
 """
 
 import hashlib
@@ -19,24 +18,26 @@ SETTLED = Path(__file__).with_name("settled.json")
 
 
 def entries_for(module: str) -> list[str]:
-    """What survivors.toml lists for this module alone."""
+    """Return the entries that survivors.toml lists for this module, without the global entries."""
     return [entry for reason in _listed().get(module, {}).values() for entry in reason]
 
 
 def may_survive(module: str, changes: Iterable[str]) -> set[str]:
-    """Those of the changes that have a reason."""
+    """Return the changes that have a reason in survivors.toml."""
     entries = entries_for(module) + [entry for reason in _listed()["*"].values() for entry in reason]
     return {each for each in changes if any(stands_for(entry, each) for entry in entries)}
 
 
 def stands_for(entry: str, *changes: str) -> bool:
-    """Whether an entry of the list is for one of these changes."""
+    """Return whether an entry of survivors.toml matches any of these changes."""
     pattern = re.compile(".*".join(map(re.escape, entry.split("..."))))
     return any(map(pattern.fullmatch, changes))
 
 
 def settled(module: str, functions: Mapping[str, str]) -> dict[str, str]:
-    """Changes that were tried before, as in the results of a Record; functions: by change, as there."""
+    """Return the results of mutants that were tried earlier. The argument and the result have the form used
+    in `Record`.
+    """
     known = _read().get(module, "").split()
     return {
         change: "" if survives else "an earlier campaign"
@@ -47,7 +48,7 @@ def settled(module: str, functions: Mapping[str, str]) -> dict[str, str]:
 
 
 def settle(module: str, functions: Mapping[str, str], results: Mapping[str, str]) -> None:
-    """Keep what is settled of a module by these results."""
+    """Write the digests of the module's fully tried functions to settled.json."""
     digests = [
         digest
         for digest, changes in _by_function(module, functions)
@@ -62,7 +63,7 @@ def settle(module: str, functions: Mapping[str, str], results: Mapping[str, str]
 
 
 def _by_function(module: str, functions: Mapping[str, str]) -> Iterator[tuple[str, dict[str, bool]]]:
-    """A digest of each function, and its changes: whether they may survive."""
+    """Yield each function's digest with its changes and whether each change may survive."""
     may = may_survive(module, functions)
     found: defaultdict[str, dict[str, bool]] = defaultdict(dict)
     for change, function in functions.items():

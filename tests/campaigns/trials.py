@@ -1,8 +1,9 @@
-"""pytest plugin of bin/mutants: the tests run once as they are, then for each mutant those that reach it.
+"""The pytest plugin of bin/mutants. It runs the tests once unchanged, then for each mutant the tests that
+reach it.
 
-A new pytest for each mutant would spend its time on Django and on standing worlds. Here the first run makes
-them, and each mutant is a fork in which the module's functions have the code of the broken ones. Processes
-that a test starts find the broken module in the place of the right one (`--covers`).
+A new pytest process for each mutant would spend its time on Django and on cached fixtures. Here the first run
+creates them, and each mutant runs in a fork in which the module's functions have the mutated code. Processes
+that a test starts see the mutated file in place of the original (`--covers`).
 """
 
 import ast
@@ -39,12 +40,14 @@ _PROBE = "__quorate_reached__"
 
 
 class Record:
-    """What is known of a module's mutants: a file with a line for each that was tried.
+    """The cached results of a module's mutants: a file with one line for each mutant that was tried.
 
-    functions: by change, which function it breaks: what is known holds until that function changes.
-    results: by change, the test that caught it, or ""; what has survived is forgotten when a test changes,
-    and what only the fastest ones (`quick`) let live when all are asked. Of what is in no line here, what
-    other machines have settled.
+    `functions` maps each change to the function that it breaks. A result is valid until that function
+    changes.
+
+    `results` maps each change to the test that caught it, or to "". Survivors are retried when a test
+    changes, and survivors of a `quick` run are retried in a full run. Changes without a line here get their
+    results from settled.json.
     """
 
     def __init__(self, module: str, folder: Path, tests: Iterable[Path] = (), *, quick: bool = False) -> None:
@@ -103,14 +106,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def cover_of(module: str, folder: Path) -> Path:
-    """The file that processes find in the module's place."""
+    """Return the file that is mounted over the module."""
     return folder / module.replace("/", ".")
 
 
 class Module:
-    """A module that is to be broken. line: where a statement begins.
-
-    answers: what its functions keep (functools.cache), where they still have it when a fork begins.
+    """A module to mutate. `answers` holds its `functools.cache` wrappers that are still filled when a fork
+    starts.
     """
 
     def __init__(self, name: str, options: Any, tests: Iterable[Path]) -> None:
@@ -132,14 +134,16 @@ class Module:
         ]
 
     def forget(self, line: int) -> None:
-        """Clear the answers, if one of them may rest on the function at this line."""
+        """Clear the module's caches if a cached value may depend on the function at this line."""
         if self.function_at(line).start in self._below_answers:
             for each in self.answers:
                 each.cache_clear()
 
     @functools.cached_property
     def _below_answers(self) -> set[int]:
-        """First lines of the functions that keep them and of those that these ask: by name, so too many."""
+        """The first lines of the cached functions and their callees. Matching by name overestimates the
+        callees.
+        """
         functions = self._definitions
         found = [each for each in functions if any("cache" in ast.unparse(by) for by in each.decorator_list)]
         for function in found:
@@ -148,7 +152,7 @@ class Module:
         return {each.lineno for each in found}
 
     def function_at(self, line: int) -> range:
-        """The lines of the function, or of the outermost one, that this line is in."""
+        """Return the lines of the outermost function that contains this line."""
         spans = (range(each.lineno, (each.end_lineno or each.lineno) + 1) for each in self._definitions)
         return max((each for each in spans if line in each), key=len)
 
@@ -159,9 +163,9 @@ class Module:
 
 @dataclass(eq=False)
 class Reached:
-    """What a test reached: modules and first lines of statements; and where errors left functions.
+    """The coverage of one test: the statements that it reached, and where exceptions left functions.
 
-    passes: whether it was seen to pass in a fork.
+    `passes` records whether the test was seen to pass in a fork.
     """
 
     item: pytest.Item
@@ -176,7 +180,7 @@ class Reached:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session: pytest.Session) -> bool:
-    """In the place of pytest's own loop."""
+    """Run the mutation tests instead of pytest's own loop."""
     options = session.config.option
     tests = sorted({item.path for item in session.items})
     modules = [Module(name, options, tests) for name in options.mutate]
@@ -217,14 +221,14 @@ def pytest_runtestloop(session: pytest.Session) -> bool:
 
 
 class Doubt(Exception):
-    """A test failed, and it may not be for the change."""
+    """A test failed, but possibly not because of the mutation."""
 
 
 def _caught_by(session: pytest.Session, able: list[Reached], module: Module, mutant: "Mutant") -> str:
-    """The test that notices, "" for none. Raises Doubt.
+    """Return the test that detects the mutant, or "" if none does. Raise `Doubt` if the result is unclear.
 
-    It has to pass on the module as it is, or something else made it fail. And one that failed late has to
-    fail again: it may have waited in vain because the machine was busy.
+    The test must pass on the original module, or something else made it fail. A test that failed late must
+    fail a second time, because it may have timed out on a busy machine.
     """
     began = time.monotonic()
     failed = _in_a_fork(session, able, module, mutant)
@@ -241,7 +245,7 @@ def _caught_by(session: pytest.Session, able: list[Reached], module: Module, mut
 
 
 def _first_run(session: pytest.Session, modules: list[Module]) -> list[Reached]:
-    """Run all tests as they are; what each reached of the modules."""
+    """Run all tests on the original code, and return the coverage of each."""
     now: set[tuple[str, int]] = set()
     setattr(builtins, _PROBE, now.add)
     reached = []
@@ -260,7 +264,7 @@ def _first_run(session: pytest.Session, modules: list[Module]) -> list[Reached]:
 
 
 def _unlike(able: list[Reached], module: Module, line: int) -> list[Reached]:
-    """The first of those that went the same way through the function with this line."""
+    """Return the first test for each distinct path through the function that contains this line."""
     function = module.function_at(line)
     places = {(module.name, each) for each in function}
     first: dict[frozenset[tuple[str, int]], Reached] = {}
@@ -271,10 +275,10 @@ def _unlike(able: list[Reached], module: Module, line: int) -> list[Reached]:
 
 
 def _forget(modules: list[Module], now: set[tuple[str, int]]) -> None:
-    """Clear all answers that functions keep, but for those of a module that is broken alone, and the tests'
-    worlds where these are made without the modules.
+    """Clear all function caches.
 
-    now: where the probes tell what is reached.
+    The caches of a module that is mutated alone stay, and so do cached fixtures that are built without the
+    mutated modules. `now` is the set in which the probes record what is reached.
     """
     kept = [each for each in gc.get_objects() if isinstance(each, functools._lru_cache_wrapper)]
     if len(modules) == 1:
@@ -304,7 +308,7 @@ def _place(function: Any) -> str:
 
 
 def _settle() -> None:
-    """Leave nothing that a fork cannot go on with: connections and waiting threads."""
+    """Close the connections and stop the threads that a forked process could not use."""
     from asgiref.sync import SyncToAsync
     from django.db import connections
 
@@ -325,7 +329,9 @@ def _settle() -> None:
 def _in_a_fork(
     session: pytest.Session, tests: list[Reached], module: Module, mutant: "Mutant | None"
 ) -> Reached | None:
-    """The first test that fails, or does not end, with the module broken; mutant: None for as it is."""
+    """Run the tests in a fork, and return the first that fails or hangs. A `mutant` of None runs the
+    original.
+    """
     if not tests:
         return None
     code = mutant.code if mutant else module.source
@@ -374,12 +380,12 @@ def _kill_group(leader: int) -> None:
 
 
 def _in_turn(session: pytest.Session, items: list[pytest.Item]) -> Iterator[tuple[pytest.Item, Any]]:
-    """Each with the next one. After the last, what belongs to the session stays."""
+    """Pair each test with the next. The last is paired with the session, so that session fixtures stay."""
     return zip(items, [*items[1:], session], strict=True)
 
 
 def _with_probes(module: Module) -> str:
-    """The module, with each statement of its functions told to the probe."""
+    """Return the module's source with a coverage probe before each statement in its functions."""
 
     class Insert(ast.NodeTransformer):
         def generic_visit(self, node: ast.AST) -> ast.AST:
@@ -405,12 +411,12 @@ def _with_probes(module: Module) -> str:
 
 
 def _left(module: str, function: int) -> str:
-    """In the place of a module: where errors leave the function that begins there."""
+    """Return the marker that replaces the module name in probes for exceptions that leave this function."""
     return f"{module}:{function}"
 
 
 class Functions:
-    """The functions of a module, wherever somebody has them: their code can be exchanged."""
+    """All live function objects of a module, whose code can be replaced in place."""
 
     def __init__(self, file: Path) -> None:
         self._file = str(file)
@@ -429,14 +435,16 @@ class Functions:
         ]
 
     def become(self, source: str) -> None:
-        """Do from now on what the functions of this source do, which are the same ones in the same order."""
+        """Give the functions the code from `source`, which must define the same functions in the same
+        order.
+        """
         codes = self._codes(source)
         for function, name in self._functions:
             if name in codes:  # nobody gets to a function that stands behind `if False:`
                 function.__code__ = codes[name]
 
     def _codes(self, source: str) -> dict[tuple[str, int], CodeType]:
-        """By name, and number among those of this name."""
+        """Return the code objects by name and by position among functions of that name."""
         tree = ast.parse(source)
         for name, function in _functions_in(tree):
             # A function keeps the variables from around it: what it was made with has no others.
@@ -464,7 +472,10 @@ def _functions_in(
 
 
 def _codes_in(code: CodeType) -> Iterator[CodeType]:
-    """Functions, also those inside of others; without a name only outside, for a change may take one away."""
+    """Yield the code of all functions, including nested functions.
+
+    Anonymous functions count only outside other functions, because a mutation may remove one.
+    """
     outside = not code.co_flags & inspect.CO_OPTIMIZED
     for each in code.co_consts:
         if isinstance(each, CodeType):

@@ -1,11 +1,11 @@
-"""The upgrade from each released version to today's, and the way back, with real programs of both.
+"""Tests the upgrade from each release to the current version, and the downgrade, with real processes of both.
 
-A site and three nodes of the released version make a key on Postgres. Then the site goes first and the nodes
-follow one by one, as docs/upgrading.md says; whatever stands in between makes keys, refreshes them and signs
-in every scheme. Today's features are used, everything goes back by the guide's commands, and is upgraded
-again. Last, the state folder of the released demo is opened.
+A coordinator and three nodes of the release generate a key on Postgres. Then the coordinator is upgraded
+first and the nodes follow one by one, as docs/upgrading.md says. Every mixed state generates keys, refreshes
+them and signs with every scheme. New features are used, everything is downgraded with the guide's commands,
+and then upgraded again. Finally, the current version opens the state folder of the released demo.
 
-Ends with 0 where all of that held, with 1 where it did not, and with 2 where the release cannot be had.
+Exits with status 0 on success, 1 if a step failed, and 2 if the release is unavailable.
 """
 
 import argparse
@@ -43,7 +43,9 @@ _DAY_MS = 86_400_000
 
 
 class Upgrade:
-    """The steps on one installation, in order; each leaves it as the next one finds it."""
+    """The ordered upgrade steps on one installation. Each step's docstring is printed as its progress
+    line.
+    """
 
     def __init__(self, before: Program, at: Installation, say: Callable[[str], None]) -> None:
         self._before, self._at, self._say = before, at, say
@@ -180,7 +182,7 @@ class Upgrade:
         self._sign(ecdsa)
 
     def _sign(self, ecdsa: str, *signers: str) -> None:
-        """ecdsa: the protocol that is taken, since all who may sign know it."""
+        """Sign with every scheme, and check that ECDSA used the protocol `ecdsa`, which all signers know."""
         protocols = self._at.sign(self._vault_id, signers)
         assert protocols[0] == ecdsa, protocols
 
@@ -207,7 +209,7 @@ class Upgrade:
 
 
 def open_demo(before: Program, folder: Path, say: Callable[[str], None]) -> None:
-    """The state folder of the released `bin/quickstart`, opened by today's."""
+    """Run the released `bin/quickstart`, and open its state folder with the current version."""
     demo = ("--exit", "--port", "0", "--state", str(folder))
     printed = {}
     for program in (before, TODAY):
@@ -250,7 +252,9 @@ def check_demo(folder: Path, device: Program = TODAY) -> None:
 
 
 def save_state(before: Program, archive: Path) -> None:
-    """What tests/live/test_upgrade.py opens: a site on SQLite whose two nodes hold a key."""
+    """Save the state that tests/live/test_upgrade.py opens: a coordinator on SQLite and two nodes with a
+    key.
+    """
     with tempfile.TemporaryDirectory(prefix="quorate-state-") as folder:
         with closing(Installation(Path(folder))) as at:
             at.make_site(before)

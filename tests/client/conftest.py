@@ -1,4 +1,4 @@
-"""The client before the site itself, in one process."""
+"""Fixtures that connect the Python client to the real coordinator in the same process."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -24,7 +24,8 @@ PASSED_ON = ("biz-", "content-type", "idempotency-key")
 class World:
     """A vault whose Main group has a key.
 
-    faults: what happens to the next calls, each before or after the site has seen it; seen: all calls.
+    `faults` are applied to the next requests, one each, and decide whether the coordinator sees the request.
+    `seen` records all requests.
     """
 
     site: Site
@@ -51,7 +52,7 @@ class World:
         return fresh(TssRequest(pk=request.id))
 
     def decide(self, request: Any) -> None:
-        """All approve, and the nodes sign."""
+        """Let all holders approve the request, and let the nodes sign it."""
         self.site.sign(self.site.start(self.site.approve(self.row(request))))
 
 

@@ -1,4 +1,6 @@
-"""Tests of the client's Bitcoin commands: signing PSBT files, and acting as Bitcoin Core's external signer."""
+"""Tests of the client's Bitcoin commands: signing PSBT files, and acting as Bitcoin Core's external
+signer.
+"""
 
 import io
 import json

@@ -1,6 +1,6 @@
-"""The services of compose.yaml on one machine, in their order, until they have made a key.
+"""A runner that starts the services of compose.yaml in order on one machine and generates a key with them.
 
-Their images differ: test_boot.py runs them as plain processes, bin/image from the image.
+tests/docker/test_boot.py runs the services as plain processes, and bin/image runs them from the image.
 """
 
 import json
@@ -21,7 +21,9 @@ SERVERS = ("postgres", "redis")
 
 
 class Boot:
-    """Subclasses say how a service's command runs; Postgres and Redis are the machine's own."""
+    """The base class of the runners. Subclasses define how a service's command runs. Postgres and Redis are
+    local.
+    """
 
     #: How long a service may take to be what others wait for.
     patience_s = 90.0
@@ -35,11 +37,11 @@ class Boot:
         subprocess.run([sys.executable, DOCKER / "make_secrets.py", self.secrets], check=True)
 
     def command(self, name, arguments):
-        """The argument vector that runs `arguments` in a service's place."""
+        """Return the command line that runs `arguments` in the service's environment."""
         raise NotImplementedError
 
     def make_databases(self, postgres):
-        """As the image of Postgres does when it is new."""
+        """Create the databases, as the Postgres image does on its first start."""
         environment = {
             "PATH": f"{programs.postgres().folder}:{os.environ['PATH']}",
             "PGHOST": "127.0.0.1",
@@ -51,7 +53,9 @@ class Boot:
         subprocess.run([DOCKER / "postgres-init.sh"], env=environment, check=True)
 
     def run(self, name, *arguments):
-        """Run a command in a service's place to its end; without arguments the service's own."""
+        """Run a command to completion in the service's environment. The default is the service's own
+        command.
+        """
         command = self.command(name, arguments or self.services[name]["command"])
         return subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=300, check=False
@@ -62,7 +66,7 @@ class Boot:
         assert done.returncode == 0, f"{name}: {done.stdout}{done.stderr}"
 
     def up(self, name):
-        """Start a service; wait for its end or its health where others wait for these."""
+        """Start a service, and wait until it has finished or is healthy if the compose file requires that."""
         service = self.services[name]
         if service["restart"] == "no":
             self.succeed(name)
@@ -92,7 +96,9 @@ class Boot:
         return next((float(line.rsplit(" ", 1)[1]) for line in lines if line.startswith(f"{name} ")), 0.0)
 
     def everything_up(self):
-        """Every service but the servers, with the demo's nodes and the service signer."""
+        """Start every service except Postgres and Redis, including the demo's nodes and the service
+        signer.
+        """
         wanted = ["site", "worker", "sweeper", "demo-setup", *(f"demo-{name}" for name in NODES)]
         order = [name for name in start_order(self.services, wanted) if name not in SERVERS]
         assert order[0] == "migrate"
@@ -107,7 +113,7 @@ class Boot:
         assert set(self.get("/readyz").json()["checks"].values()) == {"ok"}
 
     def _set_up_service_signer(self):
-        """As docs/containers.md says, in the service's place."""
+        """Initialise and enrol the service signer as docs/containers.md describes."""
         code = json.loads((self.volumes["demo"] / "setup.json").read_text())["codes"]["service"]
         signer = "quorate signer --state $SERVICE_SIGNER_STATE --key-file $SERVICE_SIGNER_KEY_FILE"
         signer += ' --database "$(cat $SERVICE_SIGNER_DATABASE_URL_FILE)"'
@@ -115,7 +121,7 @@ class Boot:
             self.succeed("service-signer", "sh", "-c", f"{signer} {arguments}")
 
     def make_a_key(self):
-        """A KeyGen of the demo's three nodes, and what the site shows of it."""
+        """Run a KeyGen with the demo's three nodes, and return the finished request."""
         setup = json.loads((self.volumes["demo"] / "setup.json").read_text())
         key = self.get("/.well-known/quorate-response-key").json()["public_key"]
         api = Quorate(f"http://127.0.0.1:{self.port}/v2", setup["api_secret"], key)
@@ -152,7 +158,7 @@ class Boot:
         return request
 
     def check_afterwards(self):
-        """The audit log, the service signer's call, and logs that machines can read."""
+        """Check the audit log, that the service signer is online, and that the logs are JSON."""
         self.wait_for(lambda: self.metric("quorate_audit_countersigned_rows"), "a node's countersignature")
         assert self.metric("quorate_audit_alarms") == 0
         online = 'quorate_nodes{kind="Cobo",online="yes"}'

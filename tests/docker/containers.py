@@ -1,4 +1,4 @@
-"""docker/compose.yaml and the Dockerfile as an engine would read them."""
+"""Parsers that read docker/compose.yaml and the Dockerfile as a container engine would."""
 
 import re
 import tomllib
@@ -13,7 +13,7 @@ _VARIABLE = re.compile(r"\$\{(\w+)(?::[-?]([^}]*))?\}")
 
 
 def compose(**variables: str) -> dict[str, Any]:
-    """The compose file with YAML's merges done and variables put in; a `:?` variable must be given."""
+    """Return the parsed compose file with merges and variables resolved. A `:?` variable must be given."""
     values = {"QUORATE_HOST": "quorate.example.com", **variables}
 
     def put(match: re.Match[str]) -> str:
@@ -25,21 +25,23 @@ def compose(**variables: str) -> dict[str, Any]:
 
 
 def instructions() -> list[tuple[str, str]]:
-    """(INSTRUCTION, its text) of the Dockerfile, continued lines joined, without comments."""
+    """Return the Dockerfile as (instruction, text) pairs, with continued lines joined and comments
+    removed.
+    """
     text = re.sub(r"^#.*\n", "", (DOCKER / "Dockerfile").read_text(), flags=re.MULTILINE)
     lines = re.sub(r"\\\n\s*", "", text).splitlines()
     return [(word, rest) for word, _, rest in (line.partition(" ") for line in lines if line.strip())]
 
 
 def packaged() -> dict[str, str]:
-    """What the image holds: {place in the checkout: place beside the installed packages}."""
+    """Return the image's contents as a map from checkout paths to installed paths."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     wheel = project["tool"]["hatch"]["build"]["targets"]["wheel"]
     return {name: name for name in wheel["packages"]} | wheel["force-include"]
 
 
 def start_order(services: dict[str, Any], chosen: list[str]) -> list[str]:
-    """The chosen services and what they wait for, in order. Raises ValueError on a circle."""
+    """Return the chosen services and their dependencies in start order. Raise ValueError on a cycle."""
     order: list[str] = []
 
     def add(name: str, path: tuple[str, ...]) -> None:

@@ -1,4 +1,4 @@
-"""One relay for all tests of a file."""
+"""The fixture for a relay process that all tests in a file share."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,6 @@
-"""Holders with stores of their own, and ceremonies in which each acts in its own thread."""
+"""Key share holders with their own stores, and helpers that run a room ceremony with one thread per
+holder.
+"""
 
 import time
 from collections.abc import Callable, Sequence
@@ -20,7 +22,7 @@ SECP256K1, ED25519 = ("secp256k1",), ("ed25519",)
 
 
 class Holder:
-    """One holder's folder; `restart` is what a crash leaves."""
+    """One holder and its folder. `restart` drops everything that a crash would lose."""
 
     def __init__(self, folder: Path, domain: str = "local") -> None:
         self.folder, self.domain = folder, domain
@@ -44,14 +46,14 @@ def holders(folder: Path, count: int) -> list[Holder]:
 def each(
     group: Sequence[Holder], keys: Sequence[LocalKey], act: Callable[[Holder, LocalKey], T]
 ) -> list[T | BaseException]:
-    """Every holder acts at the same time; what each returned or raised."""
+    """Run `act` for all holders concurrently, and return what each returned or raised."""
     with ThreadPoolExecutor(len(group)) as pool:
         futures = [pool.submit(act, *pair) for pair in zip(group, keys, strict=True)]
         return [future.exception() or future.result() for future in futures]
 
 
 def all_of(results: list[T | BaseException]) -> list[T]:
-    """The results, if nobody failed."""
+    """Return the results, or raise the first exception among them."""
     for result in results:
         if isinstance(result, BaseException):
             raise result
@@ -59,7 +61,9 @@ def all_of(results: list[T | BaseException]) -> list[T]:
 
 
 def meet(relay: HttpRelay, size: int, patience_s: float = 60) -> Callable[..., Meeting]:
-    """A room, as each party's own call; `by` puts another relay between."""
+    """Create a room, and return a function with which each party joins it. Its `by` substitutes another
+    relay.
+    """
     room = relay.create_room(size)
 
     def meeting(by: Relay | None = None, patience_s: float = patience_s) -> Meeting:
@@ -76,7 +80,7 @@ def key_gen(
     role: str = "ecdsa",
     curves: tuple[str, ...] = SECP256K1,
 ) -> list[LocalKey]:
-    """A key of each holder, with its share."""
+    """Run a KeyGen, and return each holder's key."""
     keys, room = [holder.ceremonies.create(role) for holder in group], meet(relay, len(group))
     named = [key.party_id for key in keys]
     return all_of(
@@ -89,24 +93,24 @@ def key_gen(
 def sign(
     group: Sequence[Holder], keys: Sequence[LocalKey], relay: HttpRelay, protocol: str, *items: Item
 ) -> list[tuple[Signature, ...]]:
-    """What each of these holders gets when they sign in a room of their own."""
+    """Let these holders sign in a new room, and return each holder's signatures."""
     room = meet(relay, len(group))
     return all_of(each(group, keys, lambda holder, key: holder.ceremonies.sign(key, room(), protocol, items)))
 
 
 def refresh(group: Sequence[Holder], keys: Sequence[LocalKey], relay: HttpRelay) -> list[LocalKey]:
-    """The new key of each holder."""
+    """Run a refresh, and return each holder's new key."""
     room = meet(relay, len(group))
     return all_of(each(group, keys, lambda holder, key: holder.ceremonies.refresh(key, room())))
 
 
 def root_key(holder: Holder, key: LocalKey) -> bytes:
-    """Of the share that is in the holder's own store."""
+    """Return the root key of the share in the holder's own store."""
     return holder.keys.share(holder.keys.get(key.key_id)).statement.curves[0].root_key
 
 
 def codes(results: Sequence[object]) -> list[str]:
-    """What each party was told; "" for who succeeded."""
+    """Return each party's error code, or "" for a party that succeeded."""
     return [getattr(result, "code", "") for result in results]
 
 

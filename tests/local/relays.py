@@ -1,4 +1,4 @@
-"""A relay in a process of its own, and one that lies."""
+"""A real relay in its own process, and faulty relays that lie, stall or disconnect."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -22,7 +22,7 @@ TOKEN = "a relay's token for tests, long enough"
 
 @contextmanager
 def running_relay(folder: Path, *options: str, **environment: str) -> Iterator[HttpRelay]:
-    """A stand-alone relay, on SQLite unless the environment says otherwise. options: of uvicorn."""
+    """Run a stand-alone relay, on SQLite unless `environment` says otherwise. `options` go to uvicorn."""
     port = free_port()
     settings = {
         "RELAY_STATE": str(folder / "relay"),
@@ -54,7 +54,7 @@ def _await(url: str, processes: Processes) -> None:
 
 @contextmanager
 def dripping_server() -> Iterator[str]:
-    """Its address: to the first call it answers byte by byte, each in time, and never the last one."""
+    """Yield the URL of a server that sends its first response byte by byte and never finishes it."""
     over, dripped = Event(), Event()
 
     def drip(server: socket) -> None:
@@ -74,7 +74,7 @@ def dripping_server() -> Iterator[str]:
 
 
 class LyingRelay:
-    """Shows a party what `twist` makes of the truth, and takes from it what `take` leaves."""
+    """A relay that changes a party's requests with `take` and the responses with `twist`."""
 
     def __init__(
         self,
@@ -93,9 +93,9 @@ class LyingRelay:
 
 
 class CutOff:
-    """Reaches the relay until `lost` says so: from then on nothing comes in, and nothing goes out.
+    """A relay that becomes unreachable for good at the first request for which `lost` is true.
 
-    last_words: whether the call at which that happens still arrives.
+    `last_words` decides whether that request still reaches the real relay.
     """
 
     def __init__(self, honest: HttpRelay, lost: Callable[[RoomCall], bool], *, last_words: bool) -> None:

@@ -1,7 +1,8 @@
-"""Runs KeyGen and reshares in memory, through bytes only, with a hook for whoever wants to cheat.
+"""An in-memory runner for KeyGen and reshare ceremonies. It exchanges only bytes, and has a hook for
+cheating.
 
-A node is known by its number, which never changes; its index in a session is its place in that roster. Also
-the one place that puts keys together.
+A node's number never changes. Its index in a session is its position in that session's roster. This module
+also has the helper that reconstructs private keys for tests.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -83,7 +84,9 @@ def reshare_context(
     role: str = "main",
     allow_single: bool = False,
 ) -> SessionContext:
-    """nodes: numbers of the new holders in index order; dealers: source indices."""
+    """Return a reshare's context. `nodes` are the new holders' numbers in index order, and `dealers` are
+    source indices.
+    """
     old = source.context
     dealing = {at: node_at(old, at) for at in sorted(dealers)}
     pure = [node for node in dealing.values() if node not in nodes]
@@ -113,10 +116,11 @@ def honest(number: int, sender: int, receiver: int, body: bytes) -> bytes:
 
 @dataclass
 class Ceremony:
-    """All participants of a run.
+    """All participants of one ceremony.
 
-    source, held: of a reshare, the set that it starts from and its dealers' shares by index in this session;
-    of an import, the announced keys, and private_keys the dealer's; sent: round -> index -> body.
+    In a reshare, `source` is the source set and `held` has the dealers' shares by their index in this
+    session. In an import, `source` is the announced keys and `private_keys` are the dealer's keys. `sent`
+    maps round and index to the message body.
     """
 
     context: SessionContext
@@ -150,7 +154,7 @@ class Ceremony:
 
     @property
     def statement(self) -> Statement:
-        """What all participants of a finished run agree on."""
+        """The statement on which all participants of a finished ceremony agree."""
         return self.certificate.statement
 
     @property
@@ -160,12 +164,12 @@ class Ceremony:
         return Certificate.parse(encoded)
 
     def culprit(self) -> tuple[int, str] | None:
-        """Whom the keeper of the mailbox names, with the code."""
+        """Return the index and error code that the coordinator would blame, or None."""
         fault = find_culprit(self.context, self.sent, self.source)
         return (fault.index, fault.code) if fault else None
 
     def restart(self, index: int) -> None:
-        """Kill this participant and let it go on from its stored state."""
+        """Simulate a crash of this participant, and restore it from its serialized state."""
         data = self.machines[index].to_bytes()
         machine = Dealing.from_bytes(self.context, data, self.signer(index), source=self.source)
         assert machine.to_bytes() == data
@@ -179,7 +183,7 @@ class Ceremony:
         }
 
     def deliver(self, receiver: int, number: int, tamper: Tamper = honest) -> None:
-        """Give `receiver` all bodies of one round and collect what it answers."""
+        """Give `receiver` all message bodies of one round, and collect its output."""
         machine = self.machines[receiver]
         assert machine.round == number
         step = machine.receive(self.inbox(receiver, number, tamper))
@@ -216,11 +220,12 @@ class Ceremony:
 
 
 def complete(threshold: int, size: int, *, curves: tuple[str, ...] = CURVE_NAMES) -> Ceremony:
+    """Run a KeyGen to its end."""
     return Ceremony(make_context(threshold, size, curves=curves)).run_until(4)
 
 
 def complete_for_ecdsa(threshold: int, size: int) -> Ceremony:
-    """A KeyGen of the one curve, with the pairwise set-up."""
+    """Run a KeyGen on secp256k1 with the pairwise ECDSA setup."""
     context = make_context(threshold, size, curves=("secp256k1",), pair_setup=PairSetup.BASE_OT)
     return Ceremony(context).run_until(4)
 
@@ -234,7 +239,7 @@ def reshare(
     attempt: int = 1,
     role: str = "main",
 ) -> Ceremony:
-    """A reshare of a finished run's set, not yet started; dealers are its first t holders unless given."""
+    """Return an unstarted reshare of a finished ceremony's set. By default its first t holders deal."""
     source = base.statement
     chosen = dealers or range(1, source.context.threshold + 1)
     context = reshare_context(source, threshold, nodes, chosen, attempt=attempt, role=role)
@@ -243,7 +248,7 @@ def reshare(
 
 
 def interpolate_secret(curve: Curve, shares: Mapping[int, bytes]) -> int:
-    """The polynomial's constant term from any number of shares, in Python integers and without a check."""
+    """Interpolate the constant term from any number of shares, with Python integers and no validation."""
     order = curve.byte_order
     return (
         sum(

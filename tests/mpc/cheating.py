@@ -1,5 +1,6 @@
-"""A dealer that cheats: it follows the protocol but for the parts a test replaces, and binds them as an
-honest dealer would.
+"""Helpers for a cheating dealer, which follows the protocol except for the parts that a test replaces.
+
+The replaced parts are committed to and signed as an honest dealer would do it.
 """
 
 from collections.abc import Callable, Sequence
@@ -19,13 +20,13 @@ SALT = ENTROPY = bytes(32)
 
 
 def coefficients_of(ceremony: Ceremony, index: int) -> Coefficients:
-    """An honest dealer's secret polynomials; read before round 0 has been received."""
+    """Return an honest dealer's secret polynomials. Call this before round 0 is received."""
     kept = ceremony.machines[index]._secrets
     return draw_coefficients(ceremony.context, kept.dealing_seed, kept.constants)
 
 
 def private_session_key(ceremony: Ceremony, owner: int, dealer: int) -> bytes:
-    """The owner's key for this dealer's message; read before round 1 has been received."""
+    """Return the owner's key for this dealer's message. Call this before round 1 is received."""
     return session_key(ceremony.machines[owner]._secrets.receiving_seed, dealer)
 
 
@@ -42,10 +43,10 @@ def deal_instead(
     constants: Sequence[bytes] = (),
     change: Callable[[Deal], Deal] = lambda deal: deal,
 ) -> None:
-    """Run rounds 0 and 1 up to the deals, dealer `index` committing to and revealing `commitments`.
+    """Run rounds 0 and 1 up to the deals, with dealer `index` committing to and revealing `commitments`.
 
-    constants: the secrets that a dealer of KeyGen uses in its proofs of possession. Its sealed shares stay
-    those of its honest polynomials. `change` alters the finished deal.
+    `constants` are the secrets that a KeyGen dealer uses in its proofs of possession. Its sealed shares
+    remain those of its honest polynomials. `change` alters the finished deal.
     """
     promise(ceremony, index, commitments)
     ceremony.run_until(1)
@@ -67,7 +68,7 @@ def reveal(
     constants: Sequence[bytes] = (),
     change: Callable[[Deal], Deal] = lambda deal: deal,
 ) -> None:
-    """Make dealer `index` deal in round 1 what it promised."""
+    """Make dealer `index` reveal `commitments` in round 1."""
     context = ceremony.context
     deal = parse_deal(context, index, ceremony.sent[1][index])
     curves = [CurveDeal(tuple(commitment)) for commitment in commitments]
@@ -107,6 +108,6 @@ def replace_sealed(ceremony: Ceremony, deal: Deal, dealer: int, victim: int, sea
 
 
 def dealt_shares(ceremony: Ceremony, dealer: int, victim: int, private_key: bytes) -> tuple[bytes, ...]:
-    """What the dealer sealed for the victim, as the holder of the victim's session key sees it."""
+    """Decrypt the shares that the dealer sealed for the victim, with the victim's session key."""
     deal = parse_deal(ceremony.context, dealer, ceremony.sent[1][dealer])
     return open_shares(ceremony.context, deal.echo, dealer, victim, deal, private_key)

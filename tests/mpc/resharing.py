@@ -1,7 +1,7 @@
-"""One source set, and one reshare of it that has every kind of participant.
+"""A source share set, and a reshare of it that has every kind of participant.
 
-The source: nodes 1, 2, 3 hold shares 1, 2, 3 of a 2-of-3. The reshare: to a 2-of-3 of nodes 2, 4, 5, with the
-holders of shares 1 and 2 as dealers.
+In the source, nodes 1, 2 and 3 hold shares 1, 2 and 3 of a 2-of-3 set. The reshare goes to a 2-of-3 set of
+nodes 2, 4 and 5, and the holders of shares 1 and 2 deal.
 """
 
 import pytest
@@ -22,7 +22,9 @@ def mixed() -> Ceremony:
 
 
 def assert_blamed(ceremony: Ceremony, number: int, index: int, code: str) -> None:
-    """All others and the keeper of the mailbox name the culprit; nobody advances, old shares stay good."""
+    """Assert that all others and the coordinator blame the culprit, nobody advances, and the old shares stay
+    valid.
+    """
     for receiver in ceremony.context.others(index):
         machine = ceremony.machines[receiver]
         state = machine.to_bytes()

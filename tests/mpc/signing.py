@@ -1,4 +1,4 @@
-"""Runs signing sessions in memory, through bytes only, with a hook for whoever wants to cheat."""
+"""An in-memory runner for signing sessions. It exchanges only bytes, and has a hook for cheating."""
 
 import secrets
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -21,7 +21,7 @@ Tamper = Callable[[int, int, int, bytes], bytes]
 def signing_context(
     base: Ceremony, protocol: str, signers: Iterable[int], items: Sequence[Item], *, attempt: int = 1
 ) -> SigningContext:
-    """signers: indices in the finished run's set."""
+    """Return a signing context. `signers` are indices in the share set of the finished ceremony `base`."""
     statement = base.statement
     return SigningContext(
         domain=statement.context.domain,
@@ -36,7 +36,7 @@ def signing_context(
 
 @dataclass
 class SigningSession:
-    """All signers of a run. sent: round -> sender -> receiver (0: all) -> body."""
+    """All signers of one session. `sent` maps round, sender and receiver (0 for a broadcast) to the body."""
 
     context: SigningContext
     shares: Mapping[int, KeyShare]
@@ -62,7 +62,7 @@ class SigningSession:
             self.sent.setdefault(each.round, {}).setdefault(sender, {})[each.to] = each.body
 
     def deliver(self, receiver: int, number: int, tamper: Tamper | None = None) -> None:
-        """Give `receiver` all bodies of one round and collect what it answers."""
+        """Give `receiver` all message bodies of one round, and collect its output."""
         machine = self.machines[receiver]
         assert machine.round == number
         bodies = {}
@@ -92,7 +92,7 @@ class SigningSession:
         return self
 
     def combined(self) -> tuple[Signature, ...]:
-        """What the keeper of the mailbox makes of the broadcast bodies."""
+        """Return the signatures that the coordinator combines from the broadcast messages."""
         (share, *_) = self.shares.values()
         broadcast = {
             number: {sender: slots[BROADCAST] for sender, slots in bodies.items() if BROADCAST in slots}
@@ -102,7 +102,9 @@ class SigningSession:
 
 
 def dealt_pairs(base: Ceremony) -> dict[int, Pairs]:
-    """Everybody's pairs as a trusted dealer makes them: for large groups, whose own set-up takes long."""
+    """Create everybody's ECDSA pairs with a trusted dealer, because the real setup is slow in large
+    groups.
+    """
     holders = base.statement.context.receiver_indices
     made: dict[int, dict[int, Pair]] = {index: {} for index in holders}
     for low, high in combinations(holders, 2):
@@ -122,7 +124,7 @@ def _dealt_transfers() -> tuple[Chosen, Offered]:
 
 
 def sign(base: Ceremony, protocol: str, signers: Iterable[int], *items: Item) -> tuple[Signature, ...]:
-    """The signatures that all signers and the coordinator agree on."""
+    """Run a signing session, and return the signatures on which all signers and the coordinator agree."""
     context = signing_context(base, protocol, signers, items)
     session = SigningSession(context, base.shares, pairs=base.pairs).run()
     (signatures,) = {*session.signatures.values(), session.combined()}

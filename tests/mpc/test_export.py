@@ -1,4 +1,6 @@
-"""Tests of key export: one recipient gets the private keys, and only if every share is the certified share."""
+"""Tests of key export: one recipient gets the private keys, and only if every share is the certified
+share.
+"""
 
 import secrets
 from dataclasses import replace

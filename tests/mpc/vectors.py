@@ -1,5 +1,5 @@
-"""Published test vectors: the values transcribed in the tests always run, the whole files too where they
-are present.
+"""A loader for optional files of published test vectors. The vectors that are written into the tests always
+run.
 """
 
 import json
@@ -10,6 +10,6 @@ FOLDER = Path(__file__).resolve().parents[2].parent / "shared" / "vectors"
 
 
 def load(name: str) -> list[Any]:
-    """The parsed JSON file as a list of one, or an empty list in a clone that stands alone."""
+    """Return a list with the parsed JSON file, or an empty list if the file is missing."""
     path = FOLDER / name
     return [json.loads(path.read_text())] if path.exists() else []

@@ -1,4 +1,4 @@
-"""Packages made from this checkout, and environments outside of it that hold them."""
+"""Helpers that build packages from this checkout and install them in environments outside it."""
 
 import os
 import re
@@ -16,14 +16,14 @@ SOURCES = ("path", "wheel", "sdist", "git")
 
 
 def build(package, target, folder):
-    """The one file that hatchling makes; target: wheel or sdist."""
+    """Build the package with hatchling and return the file. `target` is "wheel" or "sdist"."""
     run(sys.executable, "-m", "hatchling", "build", "-t", target, "-d", folder, cwd=FOLDERS[package])
     (made,) = folder.glob("*.whl" if target == "wheel" else "*.tar.gz")
     return made
 
 
 def requirement(package, source, folder):
-    """What a person gives to pip."""
+    """Return the argument that a user gives to pip to install the package from this kind of source."""
     if source == "path":
         return FOLDERS[package]
     if source == "git":
@@ -34,21 +34,21 @@ def requirement(package, source, folder):
 
 
 def check_names(packages, before, own):
-    """Of ours there is one folder beside what pip writes down of it, and no other top-level module."""
+    """Check that the installation added only the project's own top-level package and its metadata."""
     names = {path.name for path in packages.iterdir()} - before
     assert {name.partition("-")[0] for name in names if name.startswith("quorate")} == {own}
     assert {path.name for path in ROOT.iterdir() if path.name != "__pycache__"} & names <= {own}
 
 
 def environment(folder, *options):
-    """A new virtual environment: its folder of programs, and that of its packages."""
+    """Create a virtual environment, and return its bin folder and its site-packages folder."""
     run(sys.executable, "-m", "venv", *options, folder)
     (packages,) = folder.glob("lib/python*/site-packages")
     return folder / "bin", packages
 
 
 def installed(package, wheel, folder):
-    """The wheel beside the packages of its lock and no others, which come from the tests' own environment."""
+    """Install the wheel with only its locked dependencies, which are linked from the tests' environment."""
     programs, packages = environment(folder, "--without-pip")
     for line in re.findall(r"^\w.*==.*", (ROOT / "requirements" / LOCKS[package]).read_text(), re.MULTILINE):
         try:
@@ -66,7 +66,7 @@ def installed(package, wheel, folder):
 
 
 def run(*command, cwd=None, **more):
-    """What a command prints, run in the environment of somebody who has no checkout."""
+    """Run a command in the environment of a user who has no checkout, and return its output."""
     done = subprocess.run(
         [str(part) for part in command],
         cwd=cwd,

@@ -1,4 +1,6 @@
-"""Tests of bootstrapping: a virtual environment is rebuilt unless it matches its lock file and this checkout."""
+"""Tests of bootstrapping: a virtual environment is rebuilt unless it matches its lock file and this
+checkout.
+"""
 
 import json
 import subprocess

@@ -1,10 +1,11 @@
-"""Private Postgres and Redis servers for tests and benchmarks, on loopback, gone when their user is gone.
+"""Private Postgres and Redis servers on loopback for tests and benchmarks. They end with the process that
+uses them.
 
     with provide_postgres() as postgres, provide_redis() as redis:
         ... postgres.url, redis.url
 
-Server programs are those of the machine, else Debian packages (`programs`). bin/test and the pytest plugin
-(`plugin`) use these same two functions.
+The server programs come from the machine, or else from Debian packages (`programs`). bin/test and the pytest
+plugin (`plugin`) use these same two functions.
 """
 
 from tests.services.pgbouncer import PgBouncer, provide_pgbouncer

@@ -1,5 +1,6 @@
-"""What a page owes to people who do not see it, or use no mouse: checked in the browser, as rendered, by
-axe-core and by what it lacks."""
+"""Accessibility checks for screen reader and keyboard users, run in the browser with axe-core and extra
+rules.
+"""
 
 from importlib import resources
 from pathlib import Path
@@ -28,14 +29,14 @@ _REACHED = """() => {
 
 
 def faults(page: Page, *rules: str) -> list[str]:
-    """What is wrong with the page as it is shown now, in words. rules: of axe-core, if not all."""
+    """Return descriptions of the page's accessibility violations. `rules` restricts the axe-core rules."""
     if not page.evaluate("'axe' in window"):
         page.evaluate(_AXE)
     return [*page.evaluate(_RUN, list(rules)), *page.evaluate(_SCRIPT)]
 
 
 def tab_order(page: Page, limit: int = 200) -> list[str]:
-    """What the tabulator key reaches from the top of the page, in order, by the text or name of each."""
+    """Return the text or name of each element that the Tab key reaches from the top of the page, in order."""
     page.evaluate("document.activeElement?.blur(); window.scrollTo(0, 0)")
     reached: list[str] = []
     for _ in range(limit):

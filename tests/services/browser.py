@@ -1,7 +1,7 @@
-"""Chromium without a screen, driven through Playwright; the machine's own, else Debian's package.
+"""Headless Chromium, driven by Playwright. The program comes from the machine, or else from Debian's package.
 
-Each page listens for what must not happen: violations of the Content-Security-Policy, errors on the console,
-answers of 500, and requests to anywhere but the site.
+Every page is monitored for Content-Security-Policy violations, console errors, 5xx responses and requests to
+other origins.
 """
 
 import contextlib
@@ -45,7 +45,7 @@ document.addEventListener("securitypolicyviolation", (event) => window.reportVio
 
 @dataclass
 class Tab:
-    """A page with a profile of its own. faults: what must not have happened, in words."""
+    """A page with its own browser profile. `faults` describes the violations seen so far."""
 
     context: BrowserContext
     page: Page
@@ -53,7 +53,7 @@ class Tab:
     faults: list[str] = field(default_factory=list)
 
     def open(self, path: str, status: int = 200) -> None:
-        """Go to a path of the site and wait until it is loaded. status: that it answers with in the end."""
+        """Load a path of the origin, and assert that the final response has `status`."""
         answer = self.page.goto(f"{self.origin}{path}")
         assert answer is not None, path
         assert answer.status == status, f"{path}: {answer.status}"
@@ -63,13 +63,15 @@ class Tab:
             self.expect_fault(f"status of {status}")
 
     def expect_fault(self, words: str) -> None:
-        """The browser has noted this, such as a call that the site refused."""
+        """Assert that a fault containing `words` was recorded, such as a refused request, and remove it."""
         noted = next((each for each in self.faults if words in each), None)
         assert noted is not None, (words, self.faults)
         self.faults.remove(noted)
 
     def keep(self, name: str, *, secret: str = "") -> None:
-        """A picture of the whole page, and no fault in what it shows. secret: selector of what it hides."""
+        """Save a full-page screenshot, and check accessibility and text. `secret` selects elements to
+        mask.
+        """
         SCREENSHOTS.mkdir(parents=True, exist_ok=True)
         hidden = [self.page.locator(secret)] if secret else []
         self.page.screenshot(
@@ -79,7 +81,7 @@ class Tab:
         assert wrong == [], (name, wrong)
 
     def keep_all(self, name: str) -> None:
-        """As `keep`, on a desk in the light; and on a phone in the dark, of which there is a picture too."""
+        """Do what `keep` does, on a desktop in light mode and on a phone in dark mode."""
         self.keep(name)
         self.page.set_viewport_size(PHONE)
         self.page.emulate_media(color_scheme="dark")
@@ -90,13 +92,13 @@ class Tab:
         self.page.emulate_media(color_scheme="light")
 
     def check(self) -> None:
-        """Raise AssertionError if anything happened that must not."""
+        """Raise AssertionError if any fault was recorded."""
         assert not self.faults, self.faults
 
 
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
-    """A browser that ends with the block. Raises ServiceError where none can be had."""
+    """Yield a browser that closes with the block. Raise ServiceError if Chromium is unavailable."""
     program = programs.chromium()
     with sync_playwright() as playwright:
         browser = _launch(playwright, program)
@@ -117,7 +119,7 @@ def _launch(playwright: Playwright, program: programs.Programs) -> Browser:
 
 @contextlib.contextmanager
 def tab(browser: Browser, origin: str, *, viewport: ViewportSize = DESKTOP, **options: Any) -> Iterator[Tab]:
-    """A page of the site at `origin`, in a fresh profile. options: of Playwright's new_context."""
+    """Yield a page for `origin` in a fresh profile. `options` go to Playwright's `new_context`."""
     context = browser.new_context(viewport=viewport, **options)
     try:
         page = context.new_page()

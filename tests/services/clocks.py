@@ -1,4 +1,4 @@
-"""The clock of some processes, which a test sets while they run: Debian's libfaketime."""
+"""A fake clock for child processes, which a test can set while they run. It uses Debian's libfaketime."""
 
 import atexit
 import shutil
@@ -12,7 +12,7 @@ _SLEEP = "import select, time\ntime.sleep = lambda seconds: select.select([], []
 
 
 class Clock:
-    """Right until it is set. Time that a process measures from boot (monotonic) goes on as it does."""
+    """A wall clock that is correct until it is set. The monotonic clock is not affected."""
 
     def __init__(self) -> None:
         folder = Path(tempfile.mkdtemp(prefix="quorate-clock-"))
@@ -23,14 +23,14 @@ class Clock:
         self.set(0)
 
     def set(self, seconds: int) -> None:
-        """How far it is ahead from now on, within a second."""
+        """Set how many seconds the clock is ahead. The change takes effect within a second."""
         written = self._file.with_suffix(".new")
         written.write_text(f"{seconds:+d}\n")
         written.replace(self._file)
 
     @property
     def environment(self) -> dict[str, str]:
-        """Of the processes that go by it."""
+        """The environment variables that make a process use this clock."""
         return {
             # The C library's own malloc: that of Redis asks for the time before there is one, and hangs.
             "LD_PRELOAD": f"{programs.faketime()}:libc.so.6",
@@ -41,5 +41,5 @@ class Clock:
         }
 
     def command(self, command: list[str]) -> list[str]:
-        """The same for a server that is started by its command line."""
+        """Wrap a server's command line so that it uses this clock."""
         return ["env", *(f"{name}={value}" for name, value in self.environment.items()), *command]

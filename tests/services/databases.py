@@ -1,4 +1,4 @@
-"""A database of its own on the Postgres of the test run."""
+"""Temporary databases on the test run's Postgres server."""
 
 import os
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from psycopg import sql
 
 @contextmanager
 def own_database() -> Iterator[str]:
-    """Its address; it is gone afterwards."""
+    """Create a database, yield its URL, and drop it afterwards."""
     admin, name = os.environ["DATABASE_URL"], f"own_{token_hex(8)}"
     with psycopg.connect(admin, autocommit=True) as connection:
         connection.execute(sql.SQL("CREATE DATABASE {}").format(sql.Identifier(name)))

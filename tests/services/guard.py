@@ -1,9 +1,9 @@
-"""Runs one server for the process that started the guard, and outlives it just long enough to clean up.
+"""A supervisor process that runs one server for its parent, and cleans up after the parent has ended.
 
-The guard reads commands from standard input, one a line: `start`, `stop` (the server's own orderly signal),
-`kill` (SIGKILL). It answers each with one line: the server's pid, or its exit code. At the end of input - its
-user closed the pipe, or died in whatever way - it stops the server and removes the private folder. Without
-it a killed test run would leave servers and data behind.
+The guard reads one command per line from standard input: `start`, `stop` (the server's shutdown signal) or
+`kill` (SIGKILL). It replies with one line, the server's pid or exit code. When the input ends, because the
+parent closed the pipe or died, it stops the server and removes the private folder. Without the guard, a
+killed test run would leave servers and data behind.
 """
 
 import argparse

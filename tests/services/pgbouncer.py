@@ -14,7 +14,7 @@ from tests.services.server import Server, free_port, private_folder, running
 
 
 class PgBouncer(Server):
-    """Answers for every database of the server at `url`, with the same login."""
+    """A pooler for every database of the Postgres server at `url`, with the same login."""
 
     name = "PgBouncer"
     stop_signal = signal.SIGINT
@@ -47,16 +47,16 @@ class PgBouncer(Server):
                 shutil.chown(file, user)
 
     def url(self, database: str) -> str:
-        """The address of a database behind it."""
+        """Return the URL of a database through the pooler."""
         login = f"{self._server.username}:{self._server.password}"
         return f"postgresql://{login}@127.0.0.1:{self.port}/{database}"
 
     def command(self) -> list[str]:
-        """pgbouncer, in the foreground."""
+        """Return the command that runs pgbouncer in the foreground."""
         return programs.pgbouncer().command("pgbouncer", str(self.folder / "pgbouncer.ini"))
 
     def ping(self) -> None:
-        """A statement that reaches Postgres."""
+        """Run a statement that reaches Postgres."""
         try:
             with psycopg.connect(self.url(self._server.path.lstrip("/"))) as connection:
                 connection.execute("SELECT 1")
@@ -66,7 +66,7 @@ class PgBouncer(Server):
 
 @contextlib.contextmanager
 def provide_pgbouncer(url: str) -> Iterator[PgBouncer]:
-    """A pooler for the Postgres at `url`. Raises ServiceError."""
+    """Yield a pooler for the Postgres at `url`. Raise ServiceError if it cannot start."""
     user = unprivileged()
     with running(lambda: PgBouncer(url, user=user)) as server:
         yield server

@@ -1,7 +1,8 @@
-"""pytest plugin: DATABASE_URL and REDIS_URL are set before the Django settings are read.
+"""The pytest plugin that sets DATABASE_URL and REDIS_URL before the Django settings are read.
 
-What the environment names is used; what it leaves out is started for this run and ends with it. Workers of
-pytest-xdist inherit the environment, so all use one server, and a database of their own (pytest-django).
+A server that the environment names is used. A missing server is started for this run and ends with it. The
+workers of pytest-xdist inherit the environment, so they share one server, and pytest-django gives each its
+own database.
 """
 
 import contextlib
@@ -17,7 +18,7 @@ SETTINGS = "config.settings.test"
 
 @pytest.hookimpl(wrapper=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None, object, object]:
-    """Runs around pytest-django's own hook, which reads the settings."""
+    """Start the services before pytest-django's own hook reads the settings."""
     options = early_config.known_args_namespace
     chosen = getattr(options, "ds", None) or os.environ.get("DJANGO_SETTINGS_MODULE", SETTINGS)
     if chosen == SETTINGS and not options.help and not options.version:

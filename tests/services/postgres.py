@@ -1,4 +1,4 @@
-"""A private Postgres."""
+"""A private Postgres server."""
 
 import contextlib
 import os
@@ -53,17 +53,17 @@ class Postgres(Server):
 
     @property
     def url(self) -> str:
-        """postgresql://..., for DATABASE_URL."""
+        """The connection URL, for DATABASE_URL."""
         return f"postgresql://quorate:{self._password}@127.0.0.1:{self.port}/postgres"
 
     def command(self) -> list[str]:
-        """postgres, in the foreground."""
+        """Return the command that runs postgres in the foreground."""
         settings = [word for key, value in self._settings.items() for word in ("-c", f"{key}={value}")]
         command = self._programs.command("postgres", "-D", str(self.folder / "data"), *settings)
         return self._clock.command(command) if self._clock else command
 
     def ping(self) -> None:
-        """Ask for a session; a server that still starts answers with an error (57P03)."""
+        """Request a session. A server that is still starting responds with error 57P03."""
         with socket.create_connection(("127.0.0.1", self.port), timeout=5) as connection:
             # StartupMessage of protocol 3.0; the answer of a ready server asks for the password (R).
             body = struct.pack("!i", 3 << 16) + b"user\0quorate\0\0"
@@ -72,11 +72,11 @@ class Postgres(Server):
                 raise ConnectionError("Postgres is still starting")
 
     def waits_for_the_last(self) -> bool:
-        """On a busy machine a killed server's sessions take a moment to see that it is gone."""
+        """Return whether sessions of the killed server are still alive, which happens on a busy machine."""
         return "pre-existing shared memory block" in self.log()[-1000:]
 
     def prepare(self) -> None:
-        """initdb."""
+        """Create the data folder with initdb."""
         password_file = self.folder / "password"
         password_file.touch(mode=0o600)
         password_file.write_text(self._password)
@@ -107,7 +107,7 @@ class Postgres(Server):
 def provide_postgres(
     *, durable: bool = False, port: int = 0, clock: Clock | None = None
 ) -> Iterator[Postgres]:
-    """A fresh Postgres; `durable` keeps fsync on, as production does. Raises ServiceError."""
+    """Yield a fresh Postgres, or raise ServiceError. `durable` leaves fsync on, as in production."""
     user = unprivileged()
 
     def make() -> Postgres:
@@ -119,7 +119,7 @@ def provide_postgres(
 
 
 def unprivileged() -> str | None:
-    """initdb, postgres and pgbouncer refuse root: another user, or None where the caller is not root."""
+    """Return a user to run as, or None if the caller is not root. Postgres and PgBouncer refuse root."""
     if os.geteuid() != 0:
         return None
     programs.postgres()  # its Debian package brings the user postgres

@@ -1,4 +1,7 @@
-"""Server programs: those of the machine, else Debian packages (root installs, anybody else unpacks them)."""
+"""Locates external programs on the machine, or gets them from Debian packages.
+
+Root installs a missing package. Any other user unpacks it into the cache.
+"""
 
 import os
 import re
@@ -16,20 +19,20 @@ UNPACKED = CACHE / "debian"
 
 @dataclass(frozen=True)
 class Programs:
-    """A folder with a server's programs, and the folders of the libraries that it cannot find by itself."""
+    """A folder of programs, and the extra library folders that they need."""
 
     folder: Path
     libraries: tuple[Path, ...] = ()
 
     def command(self, program: str, *arguments: str) -> list[str]:
-        """The command line that runs one of the programs."""
+        """Return the command line that runs one of the programs."""
         command = [str(self.folder / program), *arguments]
         if self.libraries:
             return ["env", f"LD_LIBRARY_PATH={self._library_path}", *command]
         return command
 
     def environment(self) -> dict[str, str]:
-        """The environment in which the programs run, for those who start them by other means."""
+        """Return the environment that the programs need, for callers that do not use `command`."""
         return {**os.environ, **({"LD_LIBRARY_PATH": self._library_path} if self.libraries else {})}
 
     @property
@@ -39,67 +42,67 @@ class Programs:
 
 @cache
 def postgres() -> Programs:
-    """Programs of the newest Postgres (14 or later) that can be had."""
+    """Locate the newest available Postgres (14 or later)."""
     return _provide("postgres", "postgresql", "DATABASE_URL")
 
 
 @cache
 def redis() -> Programs:
-    """Programs of a Redis server."""
+    """Locate the Redis server."""
     return _provide("redis-server", "redis-server", "REDIS_URL")
 
 
 @cache
 def pgbouncer() -> Programs:
-    """PgBouncer."""
+    """Locate PgBouncer."""
     return _provide("pgbouncer", "pgbouncer", "PATH")
 
 
 @cache
 def chromium() -> Programs:
-    """Chromium, for the tests of pages."""
+    """Locate Chromium, for the browser tests."""
     return _provide("chromium", "chromium", "PATH")
 
 
 @cache
 def pipx() -> Programs:
-    """pipx, by which the manual installs the packages."""
+    """Locate pipx, with which the manual installs the packages."""
     return _provide("pipx", "pipx", "PATH")
 
 
 @cache
 def systemd_analyze() -> Programs:
-    """What reads units as systemd does, and runs none."""
+    """Locate systemd-analyze, which validates units without running them."""
     return _provide("systemd-analyze", "systemd", "PATH")
 
 
 @cache
 def proxy(name: str) -> Programs:
-    """nginx or caddy, for the examples that are run in front of a site."""
+    """Locate nginx or caddy, for the reverse proxy examples."""
     return _provide(name, name, "PATH")
 
 
 @cache
 def promtool() -> Programs:
-    """The checker of Prometheus' files."""
+    """Locate promtool, which validates Prometheus files."""
     return _provide("promtool", "prometheus", "PATH")
 
 
 @cache
 def buildah() -> Programs:
-    """buildah, which builds images and runs from them without a container engine."""
+    """Locate buildah, which builds and runs images without a container engine."""
     return _provide("buildah", "buildah", "PATH")
 
 
 @cache
 def debootstrap() -> Programs:
-    """debootstrap, which lays a Debian into a folder."""
+    """Locate debootstrap, which installs a Debian system into a folder."""
     return _provide("debootstrap", "debootstrap", "PATH")
 
 
 @cache
 def faketime() -> Path:
-    """The library that gives a process a clock of its own."""
+    """Return the path of libfaketime, which gives a process its own clock."""
     program = _provide("faketime", "faketime", "PATH").folder / "faketime"
     return next(program.parent.parent.glob("lib/*/faketime/libfaketimeMT.so.1"))
 
@@ -130,7 +133,9 @@ def _provide(program: str, package: str, variable: str) -> Programs:
 
 
 def _find(program: str, root: Path) -> Programs | None:
-    """`program` on PATH (for `/` only), or where Debian keeps it below `root`: the newest version."""
+    """Find `program` on PATH (only if `root` is `/`) or in Debian's folders below `root`, newest version
+    first.
+    """
     debian = sorted((root / "usr/lib/postgresql").glob("*/bin"), key=_version, reverse=True)
     path = [Path(folder) for folder in os.environ.get("PATH", "").split(":")] if root == Path("/") else []
     # Not Debian's script of the same name, which looks for the browser below / only.
@@ -149,5 +154,5 @@ def _version(folder: Path) -> int:
 
 
 def _libraries(root: Path) -> tuple[Path, ...]:
-    """The library folders of an unpacked tree: usr/lib/TRIPLET and usr/lib, and those directly below lib."""
+    """Return the folders of an unpacked tree that contain shared libraries."""
     return tuple(sorted({library.parent for library in root.glob("**/lib*.so.*")}))

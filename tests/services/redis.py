@@ -1,4 +1,4 @@
-"""A private Redis."""
+"""A private Redis server."""
 
 import contextlib
 import secrets
@@ -32,16 +32,16 @@ class Redis(Server):
 
     @property
     def url(self) -> str:
-        """redis://..., for REDIS_URL."""
+        """The connection URL, for REDIS_URL."""
         return f"redis://:{self._password}@127.0.0.1:{self.port}/0"
 
     def command(self) -> list[str]:
-        """redis-server, in the foreground."""
+        """Return the command that runs redis-server in the foreground."""
         command = programs.redis().command("redis-server", str(self.folder / "redis.conf"))
         return self._clock.command(command) if self._clock else command
 
     def ping(self) -> None:
-        """AUTH and PING."""
+        """Send AUTH and PING."""
         with socket.create_connection(("127.0.0.1", self.port), timeout=5) as connection:
             connection.sendall(f"AUTH {self._password}\r\nPING\r\n".encode())
             answer = b""
@@ -54,6 +54,6 @@ class Redis(Server):
 
 @contextlib.contextmanager
 def provide_redis(clock: Clock | None = None) -> Iterator[Redis]:
-    """A fresh Redis. Raises ServiceError."""
+    """Yield a fresh Redis. Raise ServiceError if it cannot start."""
     with running(lambda: Redis(free_port(), private_folder(None), clock)) as server:
         yield server

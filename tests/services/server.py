@@ -1,4 +1,6 @@
-"""One private server process: a free loopback port, a private folder, a guard that cleans up."""
+"""The base class for a private server process, with a free loopback port, a private folder and a guard that
+cleans up.
+"""
 
 import contextlib
 import os
@@ -26,7 +28,7 @@ S = TypeVar("S", bound="Server")
 
 
 class Server:
-    """A server on `port` of 127.0.0.1 with `folder` for its data. Subclasses say how it runs and answers."""
+    """A server on `port` of 127.0.0.1 with its data in `folder`. Subclasses define how to run and ping it."""
 
     name = "server"
     stop_signal = 15
@@ -40,22 +42,22 @@ class Server:
         self._guard: subprocess.Popen[str] | None = None
 
     def command(self) -> list[str]:
-        """Program and arguments that run the server in the foreground."""
+        """Return the command that runs the server in the foreground."""
         raise NotImplementedError
 
     def prepare(self) -> None:
-        """Make the data in `folder` that the first start needs."""
+        """Create the data in `folder` that the first start needs."""
 
     def ping(self) -> None:
-        """Return when the server answers a real request; raise OSError while it does not."""
+        """Return if the server responds to a real request, and raise OSError otherwise."""
         raise NotImplementedError
 
     def waits_for_the_last(self) -> bool:
-        """Whether it ended only because children of the one that was killed have not ended yet."""
+        """Return whether the start failed only because children of the killed server are still alive."""
         return False
 
     def start(self) -> None:
-        """Start the server, again after `stop` or `kill`, and wait until it answers."""
+        """Start or restart the server, and wait until it responds."""
         self.pid = self._ask("start")
         deadline = time.monotonic() + READY_SECONDS
         while True:
@@ -69,7 +71,7 @@ class Server:
                 time.sleep(0.02)
 
     def stop(self) -> None:
-        """Stop the server in its own orderly way; its data stays."""
+        """Shut the server down gracefully. Its data stays."""
         self._ask("stop")
 
     def kill(self) -> None:
@@ -77,7 +79,7 @@ class Server:
         self._ask("kill")
 
     def log(self) -> str:
-        """The end of what the server printed."""
+        """Return the end of the server's output."""
         with contextlib.suppress(OSError):
             return (self.folder / "log").read_text(errors="replace")[-3000:]
         return ""
@@ -134,7 +136,7 @@ def running(make: Callable[[], S]) -> Iterator[S]:
 
 
 def private_folder(user: str | None) -> Path:
-    """A new folder (mode 700) of `user`, or of the caller."""
+    """Create a folder with mode 700 that belongs to `user`, or to the caller."""
     folder = Path(tempfile.mkdtemp(prefix="quorate-"))
     if user:
         shutil.chown(folder, user, pwd.getpwnam(user).pw_gid)
@@ -142,7 +144,7 @@ def private_folder(user: str | None) -> Path:
 
 
 def free_port() -> int:
-    """A loopback port that nobody listens on now."""
+    """Return a loopback port that is free at the moment."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port: int = probe.getsockname()[1]

@@ -1,4 +1,4 @@
-"""Units as systemd reads them. It does not run where the tests do."""
+"""Validation of unit files with systemd-analyze, because systemd does not run in the test environment."""
 
 import subprocess
 
@@ -6,7 +6,7 @@ from tests.services import programs
 
 
 def check_units(folder, runtime, manager="--system"):
-    """Every unit in `folder` is accepted without a warning. runtime: where the check may write."""
+    """Assert that every unit in `folder` is accepted without a warning. The check may write to `runtime`."""
     analyze = programs.systemd_analyze()
     units = sorted(str(path) for path in folder.iterdir())
     done = subprocess.run(

@@ -1,4 +1,4 @@
-"""Valid requests of every type, as an honest coordinator would make them for the groups that it knows."""
+"""Builders for valid requests of every type, as an honest coordinator would create them."""
 
 import secrets
 import time
@@ -44,7 +44,7 @@ def now_ms() -> int:
 
 
 def vault_policy(vault_id: str = VAULT, **changes: Any) -> VaultPolicy:
-    """Anybody may ask for anything; retired shares are erased at once."""
+    """Return a policy under which anybody may request anything and retired shares are erased at once."""
     policy = VaultPolicy(
         vault_id=vault_id,
         creators=dict.fromkeys(TYPES, ("admin", "robot")),
@@ -63,7 +63,7 @@ def key_gen(manifest: Manifest, policy: VaultPolicy, **changes: Any) -> Request:
 
 
 class Builders:
-    """Requests about the groups of one world."""
+    """A builder of requests for the groups of one `World`."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
@@ -78,7 +78,7 @@ class Builders:
         source: str = GROUP,
         **changes: Any,
     ) -> Request:
-        """KeyGenFromKeyGroup into a new group."""
+        """Create a KeyGenFromKeyGroup request for a new group."""
         manifest = self._roster(group_id, role, 1, threshold, names)
         return self._from(KEY_GEN_FROM_KEY_GROUP, source, manifest, **changes)
 
@@ -90,7 +90,7 @@ class Builders:
     def reshare(
         self, names: Sequence[str], threshold: int = 2, group_id: str = GROUP, **changes: Any
     ) -> Request:
-        """Other members, or another threshold, of the same group."""
+        """Create a Reshare request that changes the group's members or threshold."""
         group = self._group(group_id)
         old = group.manifest
         manifest = self._roster(group_id, old.role, old.epoch + 1, threshold, names)
@@ -99,7 +99,7 @@ class Builders:
     def recovery(
         self, replaced: Mapping[str, str], source: str, group_id: str = GROUP, **changes: Any
     ) -> Request:
-        """In place: old name -> new name."""
+        """Create an in-place Recovery request. `replaced` maps old node names to new node names."""
         group = self._group(group_id)
         new = {self._world.node_id(old): self._world.card(new) for old, new in replaced.items()}
         holders = tuple(new.get(card.node_id, card) for card in group.manifest.holders)
@@ -114,7 +114,7 @@ class Builders:
     def recovery_into(
         self, group_id: str, names: Sequence[str], source: str, old_main: str = GROUP, **changes: Any
     ) -> Request:
-        """Into another Main group, which takes the place of the lost one."""
+        """Create a Recovery request into a new Main group that replaces the lost group."""
         manifest = self._roster(group_id, "main", 1, 2, names)
         retires = self._in_place(self._group(old_main))["retires"]
         return self._from(RECOVERY, source, manifest, retires=retires, **changes)

@@ -1,4 +1,4 @@
-"""Ceremonies that somebody interferes with, and how a node noted their end."""
+"""Helpers that tamper with running ceremonies and check how a node recorded their end."""
 
 from base64 import b64decode, b64encode
 from collections.abc import Callable
@@ -18,14 +18,14 @@ LAST = ROUNDS - 1
 
 
 def running(world: World) -> Request:
-    """A request that everybody approved; its ceremony waits in the mailbox."""
+    """Return a KeyGen request that everybody has approved, with its ceremony waiting in the mailbox."""
     request = world.open_request()
     world.approve(request)
     return request
 
 
 def run_out(world: World, request: Request, limit: int = 12) -> None:
-    """Exchange until the ceremony is over at the mailbox."""
+    """Sync all nodes until the mailbox has ended the ceremony."""
     for _ in range(limit):
         world.sync()
         if request.ceremony.state != OPEN:
@@ -34,7 +34,9 @@ def run_out(world: World, request: Request, limit: int = 12) -> None:
 
 
 def on_round(world: World, name: str, round: int, change: Callable[[list[str]], list[str]]) -> list[int]:
-    """Change the envelopes of one round on their way to one node; the list tells how often that happened."""
+    """Change one round's envelopes on their way to one node. The returned list gets an entry for each
+    change.
+    """
     happened: list[int] = []
 
     def tamper(node_id: str, answer: Answers) -> None:
@@ -50,7 +52,7 @@ def on_round(world: World, name: str, round: int, change: Callable[[list[str]], 
 
 
 def until_round(world: World, name: str, round: int) -> None:
-    """Exchange until node `name` waits for the messages of `round`."""
+    """Sync all nodes until node `name` waits for the messages of `round`."""
     for _ in range(12):
         if [record.round for record in world.store(name).sessions.listed()] == [round]:
             return
@@ -59,7 +61,7 @@ def until_round(world: World, name: str, round: int) -> None:
 
 
 def aborted(world: World, name: str = "a") -> str:
-    """How node `name` noted the end of its only session; no secret of it is left."""
+    """Return the code with which node `name` ended its only session, and assert that no secret is left."""
     rows = world.store(name).database.rows("SELECT code, sealed FROM sessions")
     assert len(rows) == 1
     assert rows[0][1] is None
@@ -68,7 +70,9 @@ def aborted(world: World, name: str = "a") -> str:
 
 
 def ends_with(world: World, request: Request, round: int, code: str) -> None:
-    """The fault ends the session; later it is noted, and the key is made all the same."""
+    """Assert that an early fault aborts the session, and that a late fault is logged and the key is still
+    made.
+    """
     if round < BOUND:
         run_out(world, request)
         assert request.ceremony.reason == code
@@ -82,12 +86,12 @@ def ends_with(world: World, request: Request, round: int, code: str) -> None:
 
 
 def changed(envelope: str, **fields: Any) -> str:
-    """An envelope with changed fields and the old signature."""
+    """Return the envelope with changed fields and its old signature."""
     return b64encode(replace(Envelope.parse(b64decode(envelope)), **fields).encode()).decode()
 
 
 def resigned(world: World, name: str, envelope: str, **fields: Any) -> str:
-    """An envelope with changed fields and a new signature of node `name`."""
+    """Return the envelope with changed fields and a new signature by node `name`."""
     old = Envelope.parse(b64decode(envelope))
     values = {
         each: getattr(old, each)

@@ -1,4 +1,4 @@
-"""Worlds of real nodes, closed after each test."""
+"""Fixtures that provide real nodes and close them after each test."""
 
 from collections.abc import Callable, Iterator
 from functools import cache
@@ -17,7 +17,7 @@ T = TypeVar("T", World, Lineage)
 
 @pytest.fixture
 def database_url() -> Iterator[str]:
-    """An empty database on Postgres."""
+    """Yield the URL of an empty Postgres database."""
     with own_database() as url:
         yield url
 
@@ -50,13 +50,15 @@ def _standing_world(tmp_path_factory: pytest.TempPathFactory) -> World:
 
 @pytest.fixture
 def world(_standing_world: World, tmp_path: Path) -> Iterator[World]:
-    """Three nodes that ask their operators and have pinned each other."""
+    """Yield three nodes that have pinned each other and ask their operators about every request."""
     yield from _copy(_standing_world, tmp_path / "world")
 
 
 @pytest.fixture(scope="session")
 def _keyed(_standing_world: World, tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool], World]:
-    """By whether its key can sign ECDSA."""
+    """Return a cached factory for the template of `keyed`. Its argument says whether the key can sign
+    ECDSA.
+    """
 
     @cache
     def make(paired: bool) -> World:
@@ -70,13 +72,15 @@ def _keyed(_standing_world: World, tmp_path_factory: pytest.TempPathFactory) -> 
 
 @pytest.fixture
 def keyed(_keyed: Callable[[bool], World], tmp_path: Path) -> Iterator[World]:
-    """Three nodes that hold a key 2 of 3."""
+    """Yield three nodes that hold a 2-of-3 key."""
     yield from _copy(_keyed(standing.PAIRED), tmp_path / "keyed")
 
 
 @pytest.fixture(scope="session")
 def _vault(tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool], Lineage]:
-    """The same. Its three ceremonies take far longer than a copy."""
+    """Return a cached factory for the template of `vault`, whose three ceremonies take far longer than a
+    copy.
+    """
 
     @cache
     def make(paired: bool) -> Lineage:
@@ -89,5 +93,5 @@ def _vault(tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool], Lineage
 
 @pytest.fixture
 def vault(_vault: Callable[[bool], Lineage], tmp_path: Path) -> Iterator[Lineage]:
-    """A vault with three groups and two nodes that know it; see `standing_vault`."""
+    """Yield a vault with three groups and two more nodes that have its anchor. See `standing_vault`."""
     yield from _copy(_vault(standing.PAIRED), tmp_path / "vault")

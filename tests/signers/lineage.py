@@ -1,7 +1,7 @@
-"""The history of one vault: real nodes, real certificates, and requests put straight to a node's checks.
+"""The history of one vault, with real nodes and certificates, for calling a node's checks directly.
 
-No coordinator and no runner: ceremonies run in memory, and every participant notes the outcome as the runner
-would.
+There is no coordinator and no ceremony runner. Ceremonies run in memory, and every participant records the
+outcome as the runner would.
 """
 
 import copy
@@ -85,7 +85,7 @@ def now_ms() -> int:
 
 @dataclass
 class Member:
-    """A node: its store on disk, unlocked, and what it checks with."""
+    """A node with its unlocked store and its checks."""
 
     store: Store
     data_key: DataKey
@@ -98,14 +98,14 @@ class Member:
         return self.identity.node_id
 
     def copied(self, folder: Path) -> "Member":
-        """The same node, with the copy of its store that is in `folder`."""
+        """Return the same node with the copy of its store that is in `folder`."""
         store = Store(open_database(folder))
         return replace(self, store=store, checks=Checks(store, self.data_key))
 
 
 @dataclass(frozen=True)
 class HeldSet:
-    """The set that a group uses now."""
+    """The share set that a group currently uses."""
 
     manifest: Manifest
     certificate: Certificate
@@ -130,7 +130,7 @@ class HeldSet:
 
 @dataclass(frozen=True)
 class Proposal:
-    """A request as it was asked for."""
+    """A request with its manifests, policies and decisions."""
 
     intent: Intent
     manifest: Manifest
@@ -140,11 +140,11 @@ class Proposal:
     decisions: tuple[Approval, ...] = ()
 
     def but(self, **changes: Any) -> "Proposal":
-        """The same with other fields of the intent."""
+        """Return a copy with changed intent fields."""
         return replace(self, intent=replace(self.intent, **changes))
 
     def with_manifest(self, manifest: Manifest) -> "Proposal":
-        """The same with another target roster, of which the intent tells the truth."""
+        """Return a copy with another target manifest and a matching intent."""
         target = replace(
             self.intent.target,
             role=manifest.role,
@@ -157,7 +157,7 @@ class Proposal:
 
 
 class Lineage:
-    """Nodes by name and the sets of the vault's groups by id."""
+    """A vault's nodes by name, and its groups' share sets by group id."""
 
     def __init__(self, folder: Path, names: Sequence[str], kinds: dict[str, str] | None = None) -> None:
         self._folder = folder
@@ -175,7 +175,7 @@ class Lineage:
             member.store.close()
 
     def copied(self, folder: Path) -> "Lineage":
-        """The same history on other disks. Call it of one that is closed."""
+        """Return a copy of this history in another folder. The original must be closed."""
         shutil.copytree(self._folder, folder)
         other = copy.copy(self)
         other._folder = folder
@@ -204,7 +204,7 @@ class Lineage:
         return record.anchor
 
     def give_anchor(self, giver: str, *names: str) -> None:
-        """What the operators of joining nodes do (R6)."""
+        """Pin the giver's anchor on these nodes, as the operators of joining nodes do (R6)."""
         for name in names:
             member = self.members[name]
             member.store.anchors.pin(
@@ -242,7 +242,9 @@ class Lineage:
         )
 
     def recover(self, replaces: dict[str, str], source: str = SPARE) -> Proposal:
-        """Into the Main group itself; replaces: old -> new names."""
+        """Propose an in-place Recovery of the Main group. `replaces` maps old node names to new node
+        names.
+        """
         held = self.sets[MAIN]
         new = {self.id(old): self.members[new].card for old, new in replaces.items()}
         holders = tuple(new.get(card.node_id, card) for card in held.manifest.holders)
@@ -273,24 +275,24 @@ class Lineage:
         return self._propose(ERASE, held.manifest, source, retires=(held.retired(),))
 
     def export(self, to: str, group: str = MAIN) -> Proposal:
-        """The recipient's operator has made a key for it, which the node keeps."""
+        """Propose an Export to node `to`, which first creates and stores a recipient key."""
         recipient = transfers.offer(self.node(to), VAULT)
         return self._propose(EXPORT, self.sets[group].manifest, group, export=recipient)
 
     def bring(self, names: Sequence[str], by: str, keys: tuple[ExpectedKey, ...]) -> Proposal:
-        """An Import: `keys` are those that node `by` has, or says that it has."""
+        """Propose an Import of the `keys` that node `by` claims to have."""
         proposal = self._propose(
             IMPORT, self.manifest(MAIN, names, 2, "main", 1), importer=Importer(self.id(by))
         )
         return proposal.but(expected=keys, curves=tuple(key.curve for key in keys))
 
     def node(self, name: str) -> Node:
-        """What the operator's commands work with."""
+        """Return the `Node` object that the operator's commands use."""
         member = self.members[name]
         return Node(member.store, member.data_key, self.folder(name))
 
     def folder(self, name: str) -> Path:
-        """What the operator's commands get as --state."""
+        """Return the node's state folder, for `--state`."""
         return self._folder / name
 
     def replaced(self, replaces: dict[str, str]) -> tuple[Replacement, ...]:
@@ -335,7 +337,7 @@ class Lineage:
     # decisions and documents
 
     def decide(self, proposal: Proposal, *names: str, decision: str = APPROVE) -> Proposal:
-        """The same with signed decisions of these holders."""
+        """Return a copy of the proposal with signed decisions by these holders."""
         decisions = tuple(
             Approval(
                 digest=proposal.intent.digest(), decision=decision, node_id=self.id(name), time=now_ms()
@@ -345,7 +347,7 @@ class Lineage:
         return replace(proposal, decisions=(*proposal.decisions, *decisions))
 
     def documents(self, proposal: Proposal, **changes: Any) -> Documents:
-        """What an honest coordinator shows."""
+        """Return the documents that an honest coordinator sends for the proposal."""
         new_policy = proposal.new_policy
         documents = Documents(
             intent=proposal.intent.encode().decode(),
@@ -372,13 +374,15 @@ class Lineage:
         )
 
     def judge(self, name: str, proposal: Proposal, rules: Policy = RULES, **changes: Any) -> CheckedRequest:
-        """What node `name` makes of the request before its decision. Raises Refusal."""
+        """Run the checks that node `name` makes before it decides. Raise `Refusal` if one fails."""
         return self.members[name].checks.request(self.documents(proposal, **changes), rules)
 
     def start(
         self, name: str, proposal: Proposal, dealers: Sequence[str] = (), attempt: int = 1, **changes: Any
     ) -> CheckedRequest:
-        """What node `name`, whose own decision is among the proposal's, makes of a start. Raises Refusal."""
+        """Run the start checks of node `name`, whose decision is in the proposal. Raise `Refusal` if one
+        fails.
+        """
         member = self.members[name]
         documents = self.documents(proposal, **changes)
         record = RequestRecord(
@@ -397,7 +401,7 @@ class Lineage:
     # history
 
     def run(self, proposal: Proposal, dealers: Sequence[str] = (), unseen: Sequence[str] = ()) -> HeldSet:
-        """Run the ceremony; everybody in it but `unseen` notes the outcome."""
+        """Run the ceremony. Every participant except those in `unseen` records the outcome."""
         intent, manifest = proposal.intent, proposal.manifest
         source = self.sets[intent.source.group_id] if intent.source else None
         context = session_context(intent, manifest, proposal.source_manifest, 1, self.ids(dealers))
@@ -435,7 +439,10 @@ class Lineage:
 
 
 def standing_vault(folder: Path) -> Lineage:
-    """Main of a, b, c; signing group of d, e; recovery group of f, g, h (each 2 needed); x and y know it."""
+    """Build a vault with a Main group (a, b, c), a Signing group (d, e) and a Recovery group (f, g, h).
+
+    Each threshold is 2. Nodes x and y have only the anchor.
+    """
     vault = Lineage(folder, "abcdefghxy")
     vault.run(vault.key_gen("abc"))
     vault.give_anchor("a", *"defghxy")
@@ -445,7 +452,7 @@ def standing_vault(folder: Path) -> Lineage:
 
 
 def refusal(judge: Callable[[], object]) -> str:
-    """The code with which a node refuses."""
+    """Call `judge`, and return the code of the `Refusal` that it must raise."""
     with pytest.raises(Refusal) as caught:
         judge()
     return caught.value.code

@@ -1,9 +1,7 @@
-"""An in-memory coordinator that keeps the promises of the node API, so that real nodes can run real
-ceremonies.
+"""An in-memory coordinator that implements the node API, so that real nodes can run real ceremonies.
 
-It is the network of these tests, not a stand-in for any cryptography: requests, approvals, envelopes and
-certificates are the real ones. `tamper` sees every answer before the node does, which makes it a hostile
-coordinator.
+It replaces only the network: requests, approvals, envelopes and certificates are real. `tamper` can change
+every response before the node sees it, which simulates a hostile coordinator.
 """
 
 import copy
@@ -42,7 +40,7 @@ _REQUEST_STATES = {SUCCEEDED: "Succeeded", FAILED: "Failed"}
 
 @dataclass
 class Ceremony:
-    """One attempt: its mailbox slots and how it ended."""
+    """One attempt of a request, with its message slots and its result."""
 
     context: SessionContext | SigningContext
     dealers: tuple[str, ...]
@@ -69,7 +67,7 @@ class Ceremony:
 
     @property
     def adoptable(self) -> bool:
-        """Whether every participant may have activated (R26): then late messages still count."""
+        """Whether every participant may have activated (R26), in which case late messages still count."""
         if not isinstance(self.context, SessionContext):
             return False
         answers = [data for slot, data in self.slots.items() if slot[:2] == (ROUND_MESSAGE, ROUND_PREPARED)]
@@ -90,7 +88,7 @@ class Ceremony:
         return (ROUND_MESSAGE, round, index, 0) in self.slots
 
     def round_for(self, index: int, round: int) -> list[bytes] | None:
-        """The envelopes of a complete round for participant `index`, else None."""
+        """Return the round's envelopes for participant `index`, or None if the round is incomplete."""
         found = [
             self.slots[slot]
             for slot in sorted(self.slots)
@@ -103,7 +101,7 @@ class Ceremony:
         return len(self.transcript()[self.rounds - 1]) == len(self.context.participants)
 
     def transcript(self) -> dict[int, dict[int, bytes]]:
-        """The bodies for everybody so far: round -> sender -> body."""
+        """Return the broadcast bodies so far, by round and sender."""
         bodies: dict[int, dict[int, bytes]] = {number: {} for number in range(self.rounds)}
         for (_, number, sender, recipient), data in self.slots.items():
             if recipient == 0:
@@ -111,13 +109,13 @@ class Ceremony:
         return bodies
 
     def said(self) -> Abort:
-        """The first ABORT of the ceremony."""
+        """Return the first ABORT of the ceremony."""
         return Abort.parse(Envelope.parse(self.aborts[0][1]).body)
 
 
 @dataclass
 class Request:
-    """A request with the texts that the coordinator shows."""
+    """A request with the documents that the coordinator sends for it."""
 
     intent: Intent
     manifest: Manifest
@@ -176,7 +174,7 @@ class Request:
 
 @dataclass
 class Group:
-    """The share set that a group uses now."""
+    """The share set that a group currently uses."""
 
     manifest: Manifest
     certificate: Certificate
@@ -187,7 +185,7 @@ Tamper = Callable[[str, dict[str, Any]], None]
 
 
 class Mailbox:
-    """The coordinator of a test."""
+    """The in-memory coordinator."""
 
     def __init__(self) -> None:
         self.requests: list[Request] = []
@@ -218,7 +216,7 @@ class Mailbox:
         return request
 
     def attempt(self, request: Request, number: int | None = None, without: tuple[str, ...] = ()) -> Ceremony:
-        """Open the next (or a given) attempt; without: who does not deal (R21)."""
+        """Open the next attempt, or attempt `number`. The nodes in `without` do not deal (R21)."""
         attempt = number if number is not None else len(request.ceremonies) + 1
         willing = [node_id for node_id in request.approved if node_id not in without]
         dealers = choose_dealers(request.intent, willing)
@@ -232,11 +230,13 @@ class Mailbox:
         return request.ceremony
 
     def sync(self, node_id: str, body: dict[str, Any]) -> Answer:
-        """One call, parsed as a node parses it."""
+        """Handle one sync request, and return the response as a node parses it."""
         return Answer.from_json(parse_json(canonical_bytes(self.raw(node_id, body)), max_bytes=16 << 20))
 
     def raw(self, node_id: str, body: dict[str, Any]) -> dict[str, Any]:
-        """One call as JSON; everything travels as text."""
+        """Handle one sync request, and return the response as JSON. The request is serialized and parsed
+        first.
+        """
         body = parse_json(canonical_bytes(body), max_bytes=16 << 20)
         if self.forge is not None:
             self.forge(node_id, body)
@@ -280,12 +280,12 @@ class Mailbox:
                 self._succeed(request)
 
     def vote(self, request: Request, vote: PasskeyApproval) -> None:
-        """A passkey's vote, as the site takes it."""
+        """Accept a passkey vote, as the coordinator does."""
         request.passkeys[vote.node_id] = vote
         self._proceed(request, vote.decision)
 
     def _passkeys(self, node_id: str, body: dict[str, Any]) -> list[Any]:
-        """What the node's own holder said, until the node knows."""
+        """Return the passkey votes of the node's own holder that the node does not know yet."""
         known = [each for each in self.requests if each.digest in body["known"] and node_id in each.passkeys]
         votes = [each.passkeys[node_id] for each in known]
         return [each.to_json() for each in votes if body["passkeys"].get(each.digest.hex()) != each.decision]
@@ -317,7 +317,7 @@ class Mailbox:
         return ""
 
     def _conclude(self, ceremony: Ceremony) -> None:
-        """End a ceremony whose messages are all in with what they amount to."""
+        """End a ceremony whose messages have all arrived, and compute its result."""
         request = next(each for each in self.requests if ceremony in each.ceremonies)
         bodies = ceremony.transcript()
         certificate = None
@@ -371,7 +371,7 @@ class Mailbox:
         )
 
     def documents(self, request: Request) -> dict[str, Any]:
-        """Everything that a node needs to judge a request."""
+        """Return all documents that a node needs to check a request."""
         proofs = [b64encode(each).decode() for each in self.certificates]
         return {
             **request.texts(),
@@ -382,16 +382,18 @@ class Mailbox:
         }
 
     def shown(self, request: Request) -> Documents:
-        """The same as a node reads it."""
+        """Return the request's documents as a node parses them."""
         return Documents.from_json(self.documents(request), "documents")
 
     def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
-        """Keep what a node says of others, and tell what was said for these requests."""
+        """Store a node's introductions, and return all introductions for these requests."""
         self.introductions += [each for each in words if each not in self.introductions]
         return tuple(each for each in self.introductions if each.digest.hex() in digests)
 
     def policies(self, statement: PolicyStatement) -> PolicyNews:
-        """Keep a node's policy statement. Nodes call by themselves; `World.announce` gives them a reason."""
+        """Store a node's policy statement and return the policy update. `World.announce` triggers this
+        request.
+        """
         self.policy_statements[statement.node_id] = statement
         groups = [each for each in (*self.former, *self.groups.values()) if each.manifest.role != "recovery"]
         news = {
@@ -439,13 +441,14 @@ class Mailbox:
         return answer
 
     def _is_told(self, node_id: str, request: Request) -> bool:
-        """R17: a Recovery is shown to everybody who holds the Main group's key; so is a change of members to
-        whom it leaves out."""
+        """Return whether the node holds a set that the request retires, and must therefore see it (R17)."""
         retired = [self.groups[each.group_id] for each in request.intent.retires]
         return any(node_id in group.manifest.node_ids for group in retired)
 
     def _missed(self, node_id: str, epochs: dict[str, int]) -> list[str]:
-        """Certificates of groups in which the node is or was a member and is behind, the oldest first."""
+        """Return all certificates, oldest first, if the node is behind in a group of which it is or was a
+        member.
+        """
         behind = {
             group.certificate.hash()
             for group_id, group in self.groups.items()
@@ -497,7 +500,7 @@ class Mailbox:
 
 
 class MailboxTransport:
-    """A node's way to the mailbox."""
+    """A node's transport to the in-memory coordinator."""
 
     def __init__(self, mailbox: Mailbox, node_id: str) -> None:
         self._mailbox = mailbox

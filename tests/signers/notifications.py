@@ -1,4 +1,4 @@
-"""The notifications of a node, collected in memory."""
+"""An in-memory receiver for a node's notifications."""
 
 import pytest
 

@@ -1,13 +1,15 @@
-"""A small model of set hand-over: nodes that obey store/set_rules.py, liars, and a hostile coordinator.
+"""A small model of the share set handover, with nodes that obey signers/store/set_rules.py, liars and a
+hostile coordinator.
 
-What is modelled, for ceremonies (attempts) from the same old set in one group:
-- The durable steps of an honest node: first message (abandoning what must be), deal (round 0 was seen),
-  prepared, activated, adoption of a certificate, leaving, and the erasure of one set. A crash between two
-  steps is a state in which no further step of that node happens yet; nothing that is not durable decides.
-- The coordinator delivers, withholds and reorders at will: a step needs that the messages exist, and may then
-  happen at any time or never. It shows certificates, and statements, to whom it likes.
-- A liar has signed everything that it can sign for itself from the start: every message of every attempt,
-  `prepared`, `activated` and `abandoned`.
+It models several ceremony attempts from the same old set of one group:
+
+- An honest node takes these durable steps: first message (abandoning the sets that it must), deal (after
+  round 0), prepared, activated, adoption of a certificate, leaving, and erasure of one set. A crash between
+  two steps is a state in which the node takes no further step yet. Only durable state affects decisions.
+- The coordinator delivers, withholds and reorders at will. A step requires that its messages exist, and may
+  then happen at any time or never. The coordinator chooses who sees certificates and statements.
+- A liar has signed everything that it can from the start: every message of every attempt, `prepared`,
+  `activated` and `abandoned`.
 """
 
 from collections import deque
@@ -25,7 +27,9 @@ SILENT, HELLO, DEALT, SIGNED_PREPARED, SIGNED_ACTIVATED = range(5)
 
 @dataclass(frozen=True)
 class Part:
-    """A node's part in one attempt. held: the set's state or ""; number: the order of its sets."""
+    """A node's state in one attempt. `held` is the state of the new set or "", and `number` orders the node's
+    sets.
+    """
 
     spoken: int = SILENT
     running: bool = False
@@ -35,7 +39,7 @@ class Part:
 
 @dataclass(frozen=True)
 class NodeState:
-    """old: state of the share of the old set, "" for a node that has none."""
+    """The state of an honest node. `old` is the state of its share of the old set, or "" if it has none."""
 
     old: str
     parts: tuple[Part, ...]
@@ -67,8 +71,11 @@ World = tuple[NodeState, ...]
 
 @dataclass
 class Model:
-    """honest: names in the order of a World; holders: of the old set; rosters: who runs each attempt;
-    threshold: t."""
+    """The model checker.
+
+    `honest` names the nodes in the order of a `World`, `holders` hold the old set, and `rosters` has the
+    participants of each attempt.
+    """
 
     honest: tuple[str, ...]
     liars: frozenset[str]
@@ -82,7 +89,7 @@ class Model:
         return tuple(NodeState(FINAL if name in self.holders else "", empty) for name in self.honest)
 
     def search(self) -> list[World] | None:
-        """All reachable worlds, breadth first; the path to the first bad one, if there is any."""
+        """Search all reachable states breadth first. Return the path to the first bad state, or None."""
         self.seen = {self.start(): None}
         queue = deque(self.seen)
         while queue:
@@ -187,7 +194,7 @@ class Model:
     # what must never be
 
     def certified(self, world: World, attempt: int) -> bool:
-        """Whether all `activated` signatures exist, so that somebody may hold the certificate."""
+        """Return whether all `activated` signatures exist, so that somebody may have the certificate."""
         return all(node.parts[attempt].spoken == SIGNED_ACTIVATED for node in self._honest_in(world, attempt))
 
     def _honest_in(self, world: World, attempt: int) -> list[NodeState]:
@@ -195,7 +202,7 @@ class Model:
         return [node for name, node in zip(self.honest, world, strict=True) if name in roster]
 
     def broken(self, world: World) -> str:
-        """Which promise this world breaks, "" for none."""
+        """Return the invariant that this state violates, or ""."""
         if len({at for node in world for at, part in enumerate(node.parts) if part.held == FINAL}) > 1:
             return "two sets are final"
         if not self._usable(world):
@@ -205,7 +212,7 @@ class Model:
         return ""
 
     def _usable(self, world: World) -> bool:
-        """Whether t honest holders keep the shares of one certified set."""
+        """Return whether t honest holders have shares of one certified set."""
         if sum(node.old == FINAL for node in world) >= min(
             self.threshold, len(self.holders) - len(self.liars & self.holders)
         ):
@@ -218,7 +225,7 @@ class Model:
         )
 
     def _stranded(self, world: World) -> bool:
-        """Whether somebody will never accept a set that is complete; without a liar nobody may."""
+        """Return whether a node will never adopt a certified set. Without a liar that must not happen."""
         return any(
             self.certified(world, attempt)
             and node.parts[attempt].held in (PREPARED, ACTIVATED)

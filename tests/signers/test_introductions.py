@@ -1,4 +1,6 @@
-"""Tests of introductions: an unpinned node gets a share only if t holders have verified it themselves (R5)."""
+"""Tests of introductions: an unpinned node gets a share only if t holders have verified it themselves
+(R5).
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,4 +1,6 @@
-"""Tests of resharing among real nodes: new groups, refresh, membership changes and recovery of lost holders."""
+"""Tests of resharing among real nodes: new groups, refresh, membership changes and recovery of lost
+holders.
+"""
 
 from itertools import combinations
 

@@ -1,4 +1,6 @@
-"""Tests of signing on real nodes: what they check, what they erase, and what a hostile coordinator achieves."""
+"""Tests of signing on real nodes: what they check, what they erase, and what a hostile coordinator
+achieves.
+"""
 
 from base64 import b64decode, b64encode
 from dataclasses import replace

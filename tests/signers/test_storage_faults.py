@@ -1,4 +1,6 @@
-"""Tests of a full or failing disk while a share is written: nothing is confirmed and nothing is lost (N14)."""
+"""Tests of a full or failing disk while a share is written: nothing is confirmed and nothing is lost
+(N14).
+"""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,4 +1,4 @@
-"""Real nodes on disk around one mailbox, and the requests that are put to them."""
+"""Real nodes on disk that share one in-memory coordinator, and helpers that drive requests through them."""
 
 import copy
 import shutil
@@ -40,7 +40,7 @@ DEMO_POLICY = ASK_POLICY.replace('"ask"', '"auto"').replace("version = 1", "vers
 
 
 class World:
-    """Nodes by name; `tick` lets each exchange once, in order."""
+    """A set of nodes by name. `sync` lets each node sync once, in order."""
 
     def __init__(self, folder: Path, names: Sequence[str], kinds: dict[str, str] | None = None) -> None:
         self.folder = folder
@@ -83,7 +83,7 @@ class World:
         return Node.unlock(store, SECRET, self.state(name), MailboxTransport(self.mailbox, identity_id))
 
     def restart(self, name: str) -> Node:
-        """What a kill and a new start leave: only what is on disk."""
+        """Simulate a kill and a restart of the node, which keeps only what is on disk."""
         self.nodes[name].store.close()
         return self.reopen(name)
 
@@ -92,7 +92,7 @@ class World:
         return self.nodes[name]
 
     def copied(self, folder: Path) -> "World":
-        """The same nodes on other disks, around a mailbox of their own. Call it of a world that is closed."""
+        """Return a copy of the nodes in another folder, with its own mailbox. The original must be closed."""
         shutil.copytree(self.folder, folder)
         other = copy.copy(self)
         other.folder, other.mailbox, other.nodes = folder, self.mailbox.copied(), {}
@@ -122,7 +122,7 @@ class World:
     def request(
         self, manifest: Manifest | None = None, policy: VaultPolicy | None = None, **changes: Any
     ) -> Request:
-        """A valid KeyGen request; `changes` are fields of the intent."""
+        """Return a valid KeyGen request. `changes` are fields of the intent."""
         manifest = manifest or self.manifest()
         return key_gen(manifest, policy or vault_policy(manifest.vault_id), **changes)
 
@@ -136,7 +136,7 @@ class World:
             self.nodes[name].sync_once(0)
 
     def announce(self, *names: str) -> None:
-        """Tell the nodes that the vault has policy news, and let them exchange until they have none."""
+        """Tell the nodes that the vault has policy updates, and let them fetch all updates."""
         for node in (self.nodes[name] for name in names or self.names):
             node.policy_sync.exchange(node.transport, [VAULT])
             while node.policy_sync.has_more:
@@ -151,7 +151,7 @@ class World:
         return CliRunner().invoke(main, [*options, *arguments], input=input)
 
     def voters(self, request: Request) -> list[str]:
-        """Names of those who have a vote, in the order of the world."""
+        """Return the names of the nodes that have a vote on the request, in order."""
         return [name for name in self.names if self.node_id(name) in request.voters]
 
     def approve(self, request: Request, *names: str) -> None:
@@ -166,7 +166,7 @@ class World:
             node.deliver()
 
     def finish(self, request: Request, limit: int = 20) -> None:
-        """Exchange until the ceremony is over and every node knows."""
+        """Sync until the ceremony has ended and every node has closed its session."""
         for _ in range(limit):
             self.sync()
             done = all(not self.store(name).sessions.listed() for name in self.names)
@@ -175,14 +175,16 @@ class World:
         raise AssertionError(f"not over after {limit} exchanges: {request.state}")
 
     def run(self, request: Request) -> Request:
-        """Everybody approves, and the ceremony runs to its end."""
+        """Let everybody approve the request, and run its ceremony to success."""
         self.approve(request)
         self.finish(request)
         assert request.state == SUCCEEDED, (request.ceremony.reason, request.refusals)
         return request
 
     def keygen(self, names: Sequence[str] | None = None, threshold: int = 2) -> Request:
-        """The Main group of these (or all) nodes; the others learn its anchor from the first holder (R6)."""
+        """Generate the Main group's key on these nodes, or on all. The others pin the first holder's anchor
+        (R6).
+        """
         names = names or self.names
         request = self.run(self.open_request(manifest=self.manifest(names, threshold)))
         anchor = self.nodes[names[0]].anchor(VAULT)
@@ -192,7 +194,7 @@ class World:
         return request
 
     def epochs(self, group_id: str = GROUP) -> dict[str, int]:
-        """Who holds a share of which certified set of the group."""
+        """Return the epoch of each node's active share set in the group."""
         held = {name: self.store(name).shares.active() for name in self.names}
         return {
             name: record.epoch
@@ -202,14 +204,14 @@ class World:
         }
 
     def roots(self, name: str) -> set[str]:
-        """The root keys that a node vouches for."""
+        """Return the root keys that the node vouches for."""
         keys = self.nodes[name].keys()
         return {root.xpub for key in keys for root in key.root_keys}
 
     # backups
 
     def back_up(self, name: str) -> Path:
-        """A copy of all that a node has on disk."""
+        """Copy the node's whole state folder, and return the copy's path."""
         self.nodes[name].store.close()
         copy = self.folder / f"{name}.backup"
         shutil.copytree(self.state(name), copy)
@@ -217,7 +219,7 @@ class World:
         return copy
 
     def restore(self, name: str, copy: Path) -> Node:
-        """The node goes back to its backup."""
+        """Replace the node's state folder with the copy, and reopen the node."""
         self.nodes[name].store.close()
         shutil.rmtree(self.state(name))
         shutil.copytree(copy, self.state(name))

@@ -1,4 +1,6 @@
-"""A vault's life as real documents: every request type, with real ceremonies, approvals and certificates."""
+"""A sample vault with real documents for every request type, including ceremonies, approvals and
+certificates.
+"""
 
 import base64
 import json
@@ -54,7 +56,7 @@ Document = dict[str, Any]
 
 
 class NamedCeremony(Ceremony):
-    """A ceremony of the holders of tests.wire.builders."""
+    """A ceremony among the named holders of tests/wire/builders.py."""
 
     def signer(self, index: int) -> Sign:
         return signer(NAMES[self.context.participants[index - 1].node_id])
@@ -70,7 +72,7 @@ def b64(certificate: Certificate) -> str:
 
 @dataclass
 class Held:
-    """A group, its roster, and the ceremony that made its set."""
+    """A group's roster, the ceremony that made its share set, and its certificate chain."""
 
     roster: Manifest
     ceremony: NamedCeremony
@@ -89,7 +91,7 @@ class Held:
 
 @dataclass
 class Vault:
-    """Runs requests and keeps their documents by name."""
+    """A vault that runs requests and stores their documents by name."""
 
     documents: dict[str, Document] = field(default_factory=dict)
     groups: dict[str, Held] = field(default_factory=dict)
@@ -106,8 +108,11 @@ class Vault:
         private_keys: tuple[bytes, ...] = (),
         **changes: Any,
     ) -> Held:
-        """A request that makes a set; source, before: the set that deals, and the one that target held;
-        private_keys: of an Import."""
+        """Run a request that makes a share set.
+
+        `source` is the set that deals, and `before` is the target group's previous set. `private_keys` are
+        for an Import.
+        """
         wanted = self._intent(type, reference(target, _hash(before)), source, **changes)
         ids = [node_id(each) for each in dealers]
         source_roster = source.roster if source else None
@@ -130,12 +135,13 @@ class Vault:
         return made
 
     def decree(self, name: str, type: str, target: Held, source: Held, **changes: Any) -> None:
+        """Record a request that makes no share set, approved by the first t holders of `source`."""
         wanted = self._intent(type, target.reference(), source, **changes)
         approving = [NAMES[each] for each in source.roster.node_ids[: source.roster.threshold]]
         self._keep(name, wanted, target.roster, source, target, None, approving)
 
     def erase(self, target: Held, main: Held) -> None:
-        """An Erase, with the proof that the first t holders of the Main group make."""
+        """Record an Erase, with the proof that the first t holders of the Main group make."""
         self.decree("Erase", "Erase", target, main, retires=target.retired())
         wanted = Intent.parse(self.documents["Erase"]["canonical"].encode())
         context = signing_context(wanted, main.roster, 1, main.roster.node_ids[: main.roster.threshold])
@@ -203,14 +209,16 @@ def _hash(held: Held | None) -> bytes:
 
 
 def ancestors(*sets: Held | None) -> list[str]:
-    """The certificates of these sets and of all before them, KeyGen first, each once."""
+    """Return the certificates of these sets and all their predecessors, KeyGen first and without
+    duplicates.
+    """
     return list(dict.fromkeys(b64(each) for held in sets if held for each in held.path))
 
 
 def approvals(
     wanted: Intent, target: Manifest, rules: VaultPolicy, source_names: Sequence[str]
 ) -> list[dict[str, Any]]:
-    """As few as win every vote: of the source holders only `source_names`."""
+    """Return the fewest approvals that win every vote. Of the source holders, only `source_names` approve."""
     everybody = voters(votes(wanted, target, rules))
     ids = {node_id(name) for name in source_names}
     if wanted.makes_shares:
@@ -223,7 +231,7 @@ def approvals(
 
 @cache
 def vault() -> Vault:
-    """One of every request, each resting on the sets that those before it made."""
+    """Return a vault with one request of every type, each of which builds on the earlier share sets."""
     made = Vault()
     main = made.run("KeyGen", "KeyGen", manifest("alice", "bob", "carol"))
     signing = made.run(
@@ -279,7 +287,7 @@ def vault() -> Vault:
 
 @cache
 def imported() -> Vault:
-    """Another vault, whose key came in: the private keys of tests.wire.builders.EXPECTED are 1."""
+    """Return a vault with an imported key. The private keys of `EXPECTED` are 1 on each curve."""
     made = Vault(keys=EXPECTED)
     ones = tuple(curve_named(key.curve).encode_int(1) for key in EXPECTED)
     made.run("Import", "Import", manifest("alice", "bob", "carol"), private_keys=ones)

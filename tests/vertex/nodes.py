@@ -1,4 +1,6 @@
-"""Nodes whose APIs run in processes of their own, and a client that calls them as the vendor's do."""
+"""Nodes that serve their API in separate processes, and a client that sends requests as Sodot's
+clients do.
+"""
 
 import json
 import time
@@ -22,7 +24,7 @@ T = TypeVar("T")
 
 
 class Refused(Exception):
-    """An answer other than 200."""
+    """A response with a status other than 200."""
 
     def __init__(self, status: int, body: dict[str, str]) -> None:
         super().__init__(f"{status} {body}")
@@ -31,14 +33,16 @@ class Refused(Exception):
 
 
 class Client:
-    """One API key's view of a node."""
+    """An HTTP client for one node, with one API key."""
 
     def __init__(self, url: str, api_key: str = "") -> None:
         self.url, self.api_key = url, api_key
         self._http = urllib3.PoolManager(retries=False, maxsize=16)
 
     def call(self, method: str, path: str, body: Any = None, **headers: str) -> Any:
-        """The answer's JSON, or its text. Raises Refused."""
+        """Send a request, and return the response's JSON or text. Raise `Refused` unless the status is
+        200.
+        """
         sent = {"AUTHORIZATION": self.api_key, **headers} if self.api_key else headers
         response = self._http.request(method, self.url + path, json=body, headers=sent)
         assert response.headers["Cache-Control"] == "no-store"
@@ -59,7 +63,9 @@ class Client:
 
 
 class ApiNode:
-    """A node with its API. admin: the admin's client; user: that of a user with the usual rights."""
+    """A node with its API. `admin` is the admin's client, and `user` is the client of a user with default
+    permissions.
+    """
 
     def __init__(self, folder: Path, relay: HttpRelay, processes: Processes, **settings: Any) -> None:
         self.node = DemoNode(folder.name, folder)
@@ -74,12 +80,12 @@ class ApiNode:
         self.admin = self.user = Client(f"http://127.0.0.1:{self._port}", printed.split()[-1])
 
     def start(self) -> None:
-        """Start the API, again after `kill`. From a thread that lives on: its children die with it."""
+        """Start or restart the API. Call this from a long-lived thread, because its children die with it."""
         command = self.node.command("api", "serve", "--port", str(self._port))
         self._processes.start(self.node.name, command)
 
     def wait(self) -> None:
-        """Return when the API answers."""
+        """Wait until the API responds."""
         deadline = time.monotonic() + 60
         while True:
             self._processes.check()
@@ -91,11 +97,11 @@ class ApiNode:
                 time.sleep(0.05)
 
     def kill(self) -> None:
-        """kill -9."""
+        """Kill the API process with SIGKILL."""
         self._processes.end(self.node.name)
 
     def setting(self, name: str) -> Any:
-        """Of api.toml."""
+        """Return a value from api.toml."""
         return tomllib.loads((self.node.folder / "api.toml").read_text())[name]
 
     def new_user(self, **options: Any) -> Client:
@@ -104,7 +110,7 @@ class ApiNode:
 
 @contextmanager
 def running_nodes(folder: Path, count: int, **settings: Any) -> Iterator[list[ApiNode]]:
-    """Nodes and their relay; settings: of api.toml."""
+    """Run nodes and their relay. `settings` are written to api.toml."""
     with running_relay(folder) as relay:
         processes = Processes(folder / "logs")
         try:
@@ -122,7 +128,7 @@ def running_nodes(folder: Path, count: int, **settings: Any) -> Iterator[list[Ap
 
 
 def together(parties: "Sequence[Party]", act: "Callable[[Party], T]") -> list[T]:
-    """What each party was given; all act at the same time, as a ceremony needs it."""
+    """Run `act` for all parties concurrently, as a ceremony requires, and return the results."""
     with ThreadPoolExecutor(len(parties)) as pool:
         return [future.result() for future in [pool.submit(act, party) for party in parties]]
 
@@ -136,11 +142,11 @@ class Party:
         self.key_id, self.keygen_id = made["key_id"], made["keygen_id"]
 
     def post(self, path: str, **body: Any) -> Any:
-        """A call about this key."""
+        """Send a request about this party's key."""
         return self.client.post(f"/{self.scheme}/{path}", key_id=self.key_id, **body)
 
     def with_key(self, key_id: str) -> "Party":
-        """The same party with the key that a ceremony has made."""
+        """Return a copy of this party with another key id."""
         other = copy(self)
         other.key_id = key_id
         return other
@@ -151,7 +157,7 @@ def room(party: Party, size: int) -> str:
 
 
 def key_gen(clients: Sequence[Client], scheme: str, threshold: int = 2) -> list[Party]:
-    """Parties with shares of a new key."""
+    """Generate a key, and return the parties that hold its shares."""
     parties = [Party(client, scheme) for client in clients]
     place, ids = room(parties[0], len(parties)), [party.keygen_id for party in parties]
 

@@ -1,4 +1,4 @@
-"""A rule server as a user would write it, which can be told to misbehave."""
+"""An external rule server like a user's, which a test can make misbehave."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -18,7 +18,9 @@ def approve(question: dict[str, Any]) -> dict[str, Any]:
 
 
 class RuleServer:
-    """`answer` makes the claims of the next answers; `questions` are those that came, verified."""
+    """A rule server. `answer` builds the claims of each response, and `questions` records the verified
+    requests.
+    """
 
     def __init__(self, url: str, algorithm: str) -> None:
         self.url, self.algorithm = url, algorithm
@@ -57,7 +59,7 @@ def rule_server(port: int, algorithm: str = "ES256") -> Iterator[RuleServer]:
             self.wfile.write(answer)
 
         def log_message(self, format: str, *args: object) -> None:
-            """Nothing."""
+            """Suppress the access log."""
 
     http = ThreadingHTTPServer(("127.0.0.1", port), Handler)
     Thread(target=http.serve_forever, daemon=True).start()

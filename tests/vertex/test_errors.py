@@ -1,4 +1,6 @@
-"""Tests of the node API's closed list of error types, each provoked on a live node, and of policy decisions."""
+"""Tests of the node API's closed list of error types, each provoked on a live node, and of policy
+decisions.
+"""
 
 import sqlite3
 from collections.abc import Callable, Iterator

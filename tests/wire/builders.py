@@ -1,6 +1,6 @@
-"""Real identities and well-formed signed objects for tests.
+"""Builders for real identities and well-formed signed objects.
 
-Keys come from fixed seeds so that vectors stay the same.
+The keys come from fixed seeds, so that the published vectors stay the same.
 """
 
 from collections.abc import Callable
@@ -76,7 +76,7 @@ def signing_key(name: str) -> SigningKey:
 
 
 def signer(name: str) -> Callable[[bytes], bytes]:
-    """The node's identity key: message -> 64 bytes."""
+    """Return a function that signs a message with the node's identity key."""
     key = signing_key(name)
     return lambda message: key.sign(message).signature
 
@@ -140,7 +140,7 @@ def recovery_group() -> Manifest:
 
 
 def set_hash(roster: Manifest) -> bytes:
-    """Stands for the certificate hash of the set that this roster holds, 32 bytes."""
+    """Return 32 bytes that stand in for the certificate hash of this roster's share set."""
     return sha256(b"share set " + roster.encode()).digest()
 
 
@@ -157,7 +157,7 @@ def reference(roster: Manifest, certificate_hash: bytes = b"") -> GroupReference
 
 
 def rosters(type: str) -> tuple[Manifest, Manifest | None]:
-    """Target and source manifest of `intent(type)`."""
+    """Return the target and source manifests of `intent(type)`."""
     return {
         KEY_GEN: (main_group(), None),
         KEY_GEN_FROM_KEY_GROUP: (signing_group(), main_group()),
@@ -182,14 +182,14 @@ BATCH = Batch(
 
 
 def recipient(name: str = "bob", vault_id: str = VAULT) -> Recipient:
-    """The node of this name, with a key for one export of the vault."""
+    """Return the named node as the recipient of one export of the vault."""
     key = bytes(encryption_key(f"export to {name}").public_key)
     keys = {"signing_key": card(name).signing_key, "encryption_key": card(name).encryption_key}
     return Recipient.sign(signer(name), vault_id=vault_id, key=key, **keys)
 
 
 def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
-    """A well-formed intent of the type; changes: fields that differ."""
+    """Return a well-formed intent of this type. `changes` override its fields."""
     target, source = rosters(type)
     # What the target group holds before the request: a new one holds nothing.
     before = set_hash(signing_group() if type in (ROLE_CHANGE, SIGN, ERASE) else main_group())
@@ -251,7 +251,7 @@ def set_statement(name: str, state: str = "erased") -> SetStatement:
 
 
 def introduction(by: str, of: HolderCard, digest: bytes, kind: str = "", key: str = "") -> Introduction:
-    """What a holder says of another's node; key: whose signature it has, where not the holder's."""
+    """Return a holder's introduction of another node. `key` names the signer, if it is not that holder."""
     keys = of.signing_key, of.encryption_key
     word = Introduction(digest, of.node_id, *keys, kind or of.kind, card(by).node_id)
     return word.signed_by(signer(key or by))

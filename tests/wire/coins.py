@@ -1,4 +1,4 @@
-"""PSBTs as wallets make them from a vault's descriptors, by an independent library."""
+"""PSBTs built with an independent library, as wallets build them from a vault's descriptors."""
 
 from collections.abc import Sequence
 from functools import cache
@@ -23,7 +23,9 @@ PAYEE = script.p2wpkh(bip32.HDKey.from_seed(b"payee"))
 
 
 class Coin(NamedTuple):
-    """kind: of PATHS; path: below the root, "" for the kind's account and then `place`."""
+    """A UTXO or change output. `kind` is a key of `PATHS`. Without `path`, it is at `place` below the kind's
+    account.
+    """
 
     amount: int
     kind: str = "p2wpkh"
@@ -38,7 +40,9 @@ class Coin(NamedTuple):
 def payment(
     root: ExtendedPublicKey, coins: Sequence[Coin], outputs: Sequence[Coin | tuple[int, script.Script]]
 ) -> PSBT:
-    """coins: to spend, each of a transaction of its own; outputs: to others, or change."""
+    """Return a PSBT that spends `coins`, each from its own transaction. A `Coin` among `outputs` is
+    change.
+    """
     vault = root.encode()
     previous = [_previous(vault, coin, at) for at, coin in enumerate(coins)]
     inputs = [TransactionInput(each.txid(), 1, sequence=0xFFFFFFFD) for each in previous]

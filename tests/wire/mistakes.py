@@ -39,7 +39,7 @@ def with_budget(*instructions: tuple[bytes, bytes], transfer: bytes = TRANSFER) 
 
 
 def amino(amount: str = "900000000000", **changes: object) -> bytes:
-    """Return a payment in SIGN_MODE_LEGACY_AMINO_JSON; changes: other members of the document."""
+    """Return a payment in SIGN_MODE_LEGACY_AMINO_JSON. `changes` override members of the document."""
     sent = {"amount": [{"amount": amount, "denom": "uatom"}], "from_address": SENDER, "to_address": RECIPIENT}
     document = {
         "account_number": "12",

@@ -1,4 +1,4 @@
-"""Transactions of Ethereum as wallets make them, for tests that show or judge them."""
+"""Builders for Ethereum transactions as wallets make them, for tests that display or check transactions."""
 
 from collections.abc import Sequence
 
@@ -17,13 +17,13 @@ BOOK = Book((Payee("payroll", "chain 1", PAYEE_TEXT),), (Token("chain 1", USDC_T
 
 
 def transaction(to: bytes, data: bytes = b"", value: int = 0, chain: int = 1, nonce: int = 7) -> bytes:
-    """Of type 2, with 100,000 gas at 40 gwei at most."""
+    """Return a type 2 transaction with 100,000 gas at a maximum of 40 gwei."""
     numbers = [chain, nonce, 10**9, 40 * 10**9, 100_000]
     return b"\x02" + rlp.encode([*map(rlp.integer, numbers), to, rlp.integer(value), data, []])
 
 
 def call(signature: str, *arguments: int | bytes | Sequence[int]) -> bytes:
-    """Call data by the Solidity ABI; accounts are numbers."""
+    """Encode call data with the Solidity ABI. Addresses are given as integers."""
     head, tail = b"", b""
     for each in arguments:
         if isinstance(each, int):
@@ -38,5 +38,5 @@ def call(signature: str, *arguments: int | bytes | Sequence[int]) -> bytes:
 
 
 def tokens(amount: int = 12_500_000_000) -> bytes:
-    """A payment of USDC, which has 6 decimals."""
+    """Return a transfer of USDC, which has 6 decimals."""
     return transaction(USDC, call("transfer(address,uint256)", int.from_bytes(PAYEE), amount))

@@ -1,4 +1,4 @@
-"""Signed API requests as a client makes them, without the product's code."""
+"""Signed API requests, built as a client builds them but without the product's code."""
 
 import json
 from hashlib import sha256

@@ -1,4 +1,6 @@
-"""Tests of a vault's addresses and output descriptors, against published values and an independent library."""
+"""Tests of a vault's addresses and output descriptors, against published values and an independent
+library.
+"""
 
 from typing import Any
 

@@ -1,4 +1,6 @@
-"""Tests of required approvals: the coordinator and the nodes count them in the same way (R9, R12, R16, R21)."""
+"""Tests of required approvals: the coordinator and the nodes count them in the same way (R9, R12, R16,
+R21).
+"""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Typed data of Ethereum (EIP-712), as wallets are asked to sign it."""
+"""Builders for EIP-712 typed data, as wallets are asked to sign it."""
 
 import json
 from typing import Any
@@ -16,14 +16,14 @@ OWNER_TEXT = "0x1111111111111111111111111111111111111111"
 
 
 def typed(type: str, fields: list[dict[str, str]], message: dict[str, Any], **changes: Any) -> dict[str, Any]:
-    """Of USDC's contract; changes: other members of the document."""
+    """Return a typed data document for the USDC contract. `changes` override members of the document."""
     domain = {"name": "USD Coin", "version": "2", "chainId": 1, "verifyingContract": USDC_TEXT}
     document = {"types": {type: fields}, "domain": domain, "primaryType": type, "message": message}
     return document | changes
 
 
 def permit(**changes: Any) -> dict[str, Any]:
-    """ERC-2612: 12,500 USDC; changes: other values of its message."""
+    """Return an ERC-2612 permit for 12,500 USDC. `changes` override values of its message."""
     values = {"value": 12_500_000_000, "nonce": 0, "deadline": 1_800_000_000}
     return typed("Permit", PERMIT, {"owner": OWNER_TEXT, "spender": PAYEE_TEXT} | values | changes)
 
@@ -43,7 +43,7 @@ SAFE = {
 
 
 def safe(to: str, content: bytes = b"", operation: int = 0, **changes: Any) -> dict[str, Any]:
-    """A Safe's transaction; changes: other values of its message."""
+    """Return a Safe transaction. `changes` override values of its message."""
     nobody = "0x" + "00" * 20
     values: dict[str, Any] = dict.fromkeys(SAFE, 0) | {"gasToken": nobody, "refundReceiver": nobody}
     values |= {"to": to, "data": f"0x{content.hex()}", "operation": operation}
@@ -53,7 +53,7 @@ def safe(to: str, content: bytes = b"", operation: int = 0, **changes: Any) -> d
 
 
 def safe_message(content: bytes) -> dict[str, Any]:
-    """In the name of that Safe."""
+    """Return a message that is signed in the name of the same Safe."""
     domain = {"chainId": 1, "verifyingContract": OWNER_TEXT}
     message = {"message": f"0x{content.hex()}"}
     return typed("SafeMessage", [{"name": "message", "type": "bytes"}], message, domain=domain)
@@ -84,5 +84,5 @@ EVERYTHING["types"]["Permit"] = PERMIT
 
 
 def data(document: dict[str, Any]) -> bytes:
-    """As a payload has it."""
+    """Serialize the document as a payload contains it."""
     return json.dumps(document).encode()

@@ -1,7 +1,7 @@
-"""Makes docs/vectors.json: values by which somebody else's implementation of docs/protocol.md can be checked.
+"""The generator of docs/vectors.json, with which other implementations of docs/protocol.md can be checked.
 
-`python -m tests.wire.vectors` adds what is missing there. A value that is there stays as it is: another one
-would be another protocol.
+`python -m tests.wire.vectors` adds missing vectors to the file. An existing value never changes, because a
+different value would mean a different protocol.
 """
 
 import json
@@ -64,7 +64,7 @@ ABOUT = [
 
 
 def make() -> dict[str, Json]:
-    """All vectors, by their subject."""
+    """Return all vectors by subject."""
     return {
         "about": ABOUT,
         "hashes": _hashes(),
@@ -132,7 +132,7 @@ def _documents() -> Json:
 
 
 def _erase() -> Json:
-    """An Erase, and a proof for its root keys, whose private keys are 1; the nonce is 2."""
+    """Return an Erase intent and a proof for its root keys. The private keys are 1 and the nonce is 2."""
     asked = intent(ERASE)
     bound = tagged_hash("quorate/key-proof/v1", asked.digest())
     proof = b""
@@ -146,7 +146,7 @@ def _erase() -> Json:
 
 
 def _signed() -> Json:
-    """What is signed, and the signature: Ed25519 gives one and the same each time."""
+    """Return the signed bytes and the signature of each object. Ed25519 signatures are deterministic."""
     node = identity_key("alice")
     envelope = Envelope.seal(
         lambda message: node.sign(message).signature,
@@ -179,7 +179,7 @@ def _signed() -> Json:
 
 
 def _sessions() -> Json:
-    """The sessions of the intents above, attempt 1, with the first eligible holders."""
+    """Return the sessions of the sample intents, for attempt 1 with the first eligible holders."""
     sessions = {}
     for type in ("KeyGen", "Refresh", "Sign"):
         (manifest, source), asked = rosters(type), intent(type)
@@ -194,7 +194,7 @@ def _sessions() -> Json:
 
 
 class _Drawn:
-    """What a participant draws, in order: part after part of a SHAKE256 stream."""
+    """A participant's deterministic source of randomness (SHAKE256), which records every value."""
 
     def __init__(self, name: str) -> None:
         self._name = name.encode()
@@ -206,7 +206,7 @@ class _Drawn:
 
 
 def _keygen(ceremony: Ceremony) -> Json:
-    """Runs the ceremony to its end."""
+    """Run the ceremony to its end, and return its vectors."""
     context, drawn = ceremony.context, {}
     for index in context.indices:
         drawn[index] = _Drawn(f"keygen {index}")
@@ -231,8 +231,7 @@ def _keygen(ceremony: Ceremony) -> Json:
 
 
 def _signing() -> Json:
-    """Holders 1 and 2 of a KeyGen for ECDSA sign with all protocols of secp256k1, of another one with
-    Ed25519."""
+    """Return vectors in which holders 1 and 2 sign with every protocol, with one share set for each curve."""
     paired = Ceremony(make_context(2, 2, curves=("secp256k1",), pair_setup=PairSetup.BASE_OT))
     plain = Ceremony(make_context(2, 2, curves=("ed25519",)))
     sets = {"secp256k1": _keygen(paired), "ed25519": _keygen(plain)}
@@ -292,7 +291,7 @@ def _sign(ceremony: Ceremony, protocol: str, items: tuple[Item, ...]) -> Json:
 
 
 def _children() -> Json:
-    """The keys at m/0/7 below the root keys of the anchor above."""
+    """Return the keys at m/0/7 below the root keys of the sample anchor."""
     roots = [ExtendedPublicKey(key.curve, key.root_key, key.chain_code) for key in EXPECTED]
     return [
         {"curve": root.curve, "root": root.encode(), "path": [0, 7], "child": root.derive((0, 7)).encode()}
@@ -315,7 +314,7 @@ def _body(data: bytes) -> str:
 
 
 def publish(made: dict[str, Json], file: Path = FILE) -> None:
-    """Add to the file what it lacks. Raises ValueError where it has another value; `about` is for people."""
+    """Add missing vectors to the file. Raise ValueError if a value other than `about` would change."""
     published = json.loads(file.read_text()) if file.exists() else {}
     changed = [name for name, value in published.items() if made.get(name) != value and name != "about"]
     if changed:

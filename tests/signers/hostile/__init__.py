@@ -1,1 +1,1 @@
-"""A generated hostile coordinator against real nodes, judged by an independent model."""
+"""A generated hostile coordinator that attacks real nodes, checked against an independent model."""
