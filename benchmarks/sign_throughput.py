@@ -1,7 +1,7 @@
 """Signatures a minute through the service: real processes, Postgres, Redis, load generator on this machine.
 
     .venv/bin/python -m benchmarks.sign_throughput [--seconds 30] [--callers 8] [--schemes bip340 ed25519]
-        [--sizes 50 1] [--runs 1]
+        [--sizes 50 1] [--runs 1] [--web-processes 2]
 
 The key is held 2 of 3; every holder's node approves by rule. For each scheme it asks for requests of 50
 messages under one intent, then for requests of one message, from several callers at once. Each takes its
@@ -61,9 +61,10 @@ def main() -> None:
     parser.add_argument("--schemes", nargs="+", default=["ecdsa", "bip340", "ed25519"])
     parser.add_argument("--sizes", nargs="+", type=int, default=[BATCH, 1])
     parser.add_argument("--runs", type=int, default=1)
+    parser.add_argument("--web-processes", type=int, default=2)
     options = parser.parse_args()
     figures = defaultdict[str, list[float]](list)
-    with measured(API_RATE="100000", API_BURST="100000") as stack:
+    with measured(options.web_processes, API_RATE="100000", API_BURST="100000") as stack:
         vault_id, _ = stack.main_key("Throughput", HOLDERS)
         print(f"{'':24}{'signatures/min':>16}{'last approval -> Success, ms':>32}")
         for _, scheme, size in product(range(options.runs), options.schemes, options.sizes):

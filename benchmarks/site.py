@@ -12,13 +12,13 @@ from tests.services import provide_postgres, provide_redis
 
 
 @contextmanager
-def measured(**settings: Any) -> Iterator[Stack]:
-    """Run a coordinator with two web processes during the block. `settings` go into its environment."""
+def measured(web_processes: int = 2, **settings: Any) -> Iterator[Stack]:
+    """Run a coordinator for the duration of the block. `settings` are its environment variables."""
     with (
         provide_postgres(durable=True) as postgres,
         provide_redis() as redis,
         tempfile.TemporaryDirectory() as folder,
     ):
         os.environ["DATABASE_URL"], os.environ["REDIS_URL"] = postgres.url, redis.url
-        with running(Path(folder), proxied=False, web_processes=2, **settings) as stack:
+        with running(Path(folder), proxied=False, web_processes=web_processes, **settings) as stack:
             yield stack
