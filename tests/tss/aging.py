@@ -20,7 +20,7 @@ from signers.store.requests import AUTO, SUCCEEDED, RequestRecord
 from signers.store.shares import ERASED, FINAL, ShareRecord, share_place
 from signers.vault.node import Node
 from tests.signers.world import now_ms
-from tests.tss.nodes import drive, fresh, run_job
+from tests.tss.nodes import drive, fresh, run_job, submit_decision
 from tests.tss.real_nodes import NAMES, RealSite
 from tss.ceremonies import certificates
 from tss.documents import context_of, session_context
@@ -38,7 +38,6 @@ from tss.models import (
     Voter,
 )
 from tss.nodes import proved
-from tss.requests import decisions
 from vaults.models import Group, Vault
 from vaults.models import Node as NodeRow
 from wire.approval import Approval as SignedApproval
@@ -165,7 +164,7 @@ def _started(site: RealSite, request: TssRequest) -> tuple[TssRequest, Any]:
     for name in NAMES:
         if fresh(request).state == State.AWAITING_APPROVAL:
             node = site.nodes[name]
-            decisions.decide(node=_row(node), value=_approval(node, request).to_json())
+            submit_decision(node=_row(node), value=_approval(node, request).to_json())
     run_job(JobKind.START_CEREMONY, request.id)
     return request, Ceremony.objects.select_related("request").filter(request=request).first()
 

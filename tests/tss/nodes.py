@@ -39,6 +39,18 @@ from wire.set_statement import SetStatement
 SYSTEM = Actor.system("test")
 
 
+def submit_decision(*, node, value):
+    """Submit one signed decision, and raise the error if it is refused."""
+    for refusal in decisions.take([(node, value)]).values():
+        raise refusal
+
+
+def submit_envelope(*, node, data):
+    """Submit one envelope, and raise the error if it is refused."""
+    for refusal in mailbox.take([(node, data)]).values():
+        raise refusal
+
+
 @dataclass
 class Signer:
     """A holder's node: its identity, its row, the machine of the ceremony that it is in, and its shares.
@@ -106,7 +118,7 @@ class Signer:
         return Approval(**fields).signed_by(self.sign).to_json()
 
     def decide(self, request: TssRequest, decision: str = "approve", **changes: Any) -> None:
-        decisions.decide(node=self.row, value=self.decision(request, decision, **changes))
+        submit_decision(node=self.row, value=self.decision(request, decision, **changes))
 
     def new_card(self, method: str, passkey: Authenticator | None, label: str = "") -> None:
         """Change the card and give it to the coordinator."""
@@ -156,7 +168,7 @@ class Signer:
         return Envelope.seal(self.sign, **fields).encode()
 
     def send(self, ceremony: Ceremony, round: int, body: bytes, **changes: Any) -> None:
-        mailbox.store(node=self.row, data=self.envelope(ceremony, round, body, **changes))
+        submit_envelope(node=self.row, data=self.envelope(ceremony, round, body, **changes))
 
     def abort(self, ceremony: Ceremony, round: int, **reason: Any) -> None:
         """reason: the fields of an Abort."""

@@ -8,7 +8,7 @@ import pytest
 from django.utils import timezone
 
 from audit.models import AuditRow
-from tests.tss.nodes import Signer, Site, fresh
+from tests.tss.nodes import Signer, Site, fresh, submit_decision
 from tss import jobs
 from tss.errors import ItemRefused
 from tss.jobs import JobKind
@@ -25,7 +25,7 @@ def refused(site: Site, signer: Signer, value: dict[str, Any]) -> str:
     """The code of the refusal, which changed nothing."""
     before = (Approval.objects.count(), RequestEvent.objects.count(), TssRequest.objects.get().version)
     with pytest.raises(ItemRefused) as caught:
-        decisions.decide(node=signer.row, value=value)
+        submit_decision(node=signer.row, value=value)
     assert (
         Approval.objects.count(),
         RequestEvent.objects.count(),
@@ -117,7 +117,7 @@ def test_r9_signature_covers_every_field(site: Site, field: str) -> None:
         "reason": "changed",
     }
     with pytest.raises(ItemRefused) as caught:
-        decisions.decide(node=alice.row, value=value | {field: changed[field]})
+        submit_decision(node=alice.row, value=value | {field: changed[field]})
     assert caught.value.code == ("digest_mismatch" if field == "digest" else "bad_signature")
     assert not Approval.objects.exists()
 
@@ -175,7 +175,7 @@ def test_a_clock_may_be_a_minute_off(site: Site, shift: int) -> None:
     request = site.request()
     alice = site.signers[0]
     value = alice.decision(request, time=milliseconds(request.created_at) + shift)
-    decisions.decide(node=alice.row, value=value)
+    submit_decision(node=alice.row, value=value)
     assert Approval.objects.filter(request=request).count() == 1
 
 
@@ -196,7 +196,7 @@ def test_malformed_decision_names_the_field(
     value = site.signers[0].decision(site.request())
     change(value)
     with pytest.raises(WireError) as caught:
-        decisions.decide(node=site.signers[0].row, value=value)
+        submit_decision(node=site.signers[0].row, value=value)
     assert caught.value.field == field
 
 

@@ -4,10 +4,9 @@ import pytest
 from pytest_django import Settings
 
 from tests.standing import standing
-from tests.tss.nodes import Site, drive, fresh
+from tests.tss.nodes import Site, drive, fresh, submit_envelope
 from tests.tss.test_signing import refuse
 from tss import services
-from tss.ceremonies import mailbox
 from tss.ceremonies.attempts import Blamed, Failure
 from tss.errors import ItemRefused
 from tss.models import Ceremony, RequestEvent, TssRequest
@@ -242,6 +241,6 @@ def test_n05_message_of_an_earlier_attempt_is_refused(site: Site) -> None:
     second = site.start(fresh(first.request))
     assert second.session_id != first.session_id
     with pytest.raises(ItemRefused) as caught:
-        mailbox.store(node=alice.row, data=old)
+        submit_envelope(node=alice.row, data=old)
     assert caught.value.code == "closed"
     assert not second.messages.exists()

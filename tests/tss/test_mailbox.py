@@ -11,7 +11,7 @@ import pytest
 
 from audit.models import AuditRow
 from mpc.ecdsa_messages import SIGNED_SIZE
-from tests.tss.nodes import Signer, Site, drive, fresh
+from tests.tss.nodes import Signer, Site, drive, fresh, submit_envelope
 from tss.ceremonies import mailbox, rounds, supervisor
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, Message
@@ -28,7 +28,7 @@ def ceremony(site: Site) -> Ceremony:
 def refused(signer: Signer, data: bytes) -> str:
     before = Message.objects.count()
     with pytest.raises((ItemRefused, EnvelopeError)) as caught:
-        mailbox.store(node=signer.row, data=data)
+        submit_envelope(node=signer.row, data=data)
     assert Message.objects.count() == before
     code: str = caught.value.code  # type: ignore[attr-defined]
     return code
@@ -80,7 +80,7 @@ def test_6_second_signature_of_the_same_content_is_no_evidence(site: Site, cerem
 
     alice = site.signers[0]
     first = alice.envelope(ceremony, 0, b"hello")
-    mailbox.store(node=alice.row, data=first)
+    submit_envelope(node=alice.row, data=first)
     # Sign again with another nonce: R = rB, S = r + k*a.
     envelope = Envelope.parse(first)
     secret = sodium.crypto_sign_ed25519_sk_to_curve25519(alice.signing._signing_key)
@@ -94,7 +94,7 @@ def test_6_second_signature_of_the_same_content_is_no_evidence(site: Site, cerem
     again = altered(first, signature=signature)
     assert again != first
     assert Envelope.parse(again).verify(bytes(alice.signing.verify_key))
-    mailbox.store(node=alice.row, data=again)
+    submit_envelope(node=alice.row, data=again)
     assert Message.objects.count() == 1
     assert not Evidence.objects.exists()
 

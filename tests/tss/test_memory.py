@@ -14,12 +14,12 @@ from django.utils import timezone
 
 from runtime import wakeups
 from tests.tss.books import check_books
-from tests.tss.nodes import SYSTEM, Signer, Site, drive, fresh
+from tests.tss.nodes import SYSTEM, Signer, Site, drive, fresh, submit_envelope
 from tests.tss.owning import Rounds, hand_in, vote
 from tests.tss.syncing import base64
 from tests.tss.test_signing import signing
 from tss import memory, owners, services
-from tss.ceremonies import mailbox, signatures, supervisor
+from tss.ceremonies import signatures, supervisor
 from tss.models import Approval, Ceremony, Message, Owner, SigningResult, TssRequest
 from tss.requests import lifecycle, voting
 from vaults.errors import ErrorCode, ServiceError
@@ -161,7 +161,7 @@ def test_messages_may_each_come_by_the_owner_or_by_another_process(
                 if by_owner:
                     assert hand_in(signer, messages=[envelope]) == []
                 else:
-                    mailbox.store(node=signer.row, data=envelope)
+                    submit_envelope(node=signer.row, data=envelope)
         assert fresh(ceremony.request).state == "Succeeded", ways
         for (signer, _), (_, of_other) in zip(rounds.said[0], reversed(rounds.said[0]), strict=True):
             told = [json.loads(each[signer.node_id]) for each in letters if each.get(signer.node_id)]
@@ -195,7 +195,7 @@ def test_leaving_comes_too_late_also_where_the_last_message_came_elsewhere(
     assert not any(hand_in(signer, messages=[each]) for signer, each in first)
     with monkeypatch.context() as killed:
         killed.setattr(supervisor, "conclude_all", lambda _: {})
-        mailbox.store(node=last.row, data=envelope)
+        submit_envelope(node=last.row, data=envelope)
     leaving = last.envelope(ceremony, 1, Abort("deadline", "late").encode(), type=ABORT)
     assert hand_in(last, messages=[leaving]) == []
     drive(ceremony)
@@ -205,7 +205,7 @@ def test_leaving_comes_too_late_also_where_the_last_message_came_elsewhere(
 def test_r22_two_messages_for_a_slot_are_evidence_wherever_the_first_came(owned: Site) -> None:
     ceremony, rounds = running(owned)
     signer, envelope = rounds.in_order[0]
-    mailbox.store(node=signer.row, data=envelope)
+    submit_envelope(node=signer.row, data=envelope)
     assert hand_in(signer, messages=[signer.envelope(ceremony, 0, b"another")]) == ["equivocation"]
     assert ceremony.evidence.count() == 1
 

@@ -11,7 +11,7 @@ from audit.models import AuditRow
 from tests.accounts.authenticator import PRESENT, Authenticator
 from tests.standing import standing
 from tests.tss.asking import member, own
-from tests.tss.nodes import SYSTEM, Signer, Site, fresh
+from tests.tss.nodes import SYSTEM, Signer, Site, fresh, submit_decision
 from tests.tss.syncing import lists, sync
 from tss import services
 from tss.documents import manifest_of
@@ -20,7 +20,6 @@ from tss.models import Approval, TssRequest
 from tss.nodes import cards, inbox
 from tss.reading.explain import explain
 from tss.representation import serialize_request
-from tss.requests import decisions
 from tss.requests.passkey_votes import vote
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -316,4 +315,4 @@ def test_a_refused_decision_of_the_node_is_no_vote(site: Site) -> None:
     services.cancel_request(actor=site.actor, request=request)
     assert refused(alice, alice.passkey_vote(request).to_json()) == "closed"
     with pytest.raises(ItemRefused):
-        decisions.decide(node=alice.row, value=alice.decision(request))
+        submit_decision(node=alice.row, value=alice.decision(request))

@@ -15,12 +15,12 @@ from django.utils import timezone
 
 from audit import services as audit
 from tests.tss.books import check_books
-from tests.tss.nodes import Signer, Site, drive, fresh
+from tests.tss.nodes import Signer, Site, drive, fresh, submit_envelope
 from tests.tss.owning import Rounds, hand_in, vote
 from tests.tss.racing import FEWER_ROUNDS, ROUNDS, racers
 from tests.tss.test_signing import signing
 from tss import jobs, services
-from tss.ceremonies import driver, mailbox, opening, supervisor
+from tss.ceremonies import driver, opening, supervisor
 from tss.errors import ItemRefused
 from tss.jobs import JobKind
 from tss.models import (
@@ -387,7 +387,7 @@ def test_p06_the_owner_against_processes_that_go_by_the_rows(keyed: Site, rounds
             approved = request.approvals.filter(decision="approve").values_list("node", flat=True)
             assert set(ceremony.dealers) <= set(approved)
             for (first, one), (second, other) in Rounds.of(ceremony, keyed.participants(ceremony)).said:
-                elsewhere = partial(mailbox.store, node=second.row, data=other)
+                elsewhere = partial(submit_envelope, node=second.row, data=other)
                 run.race(
                     partial(hand_in, first, messages=[one]),
                     elsewhere,

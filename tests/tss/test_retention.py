@@ -5,8 +5,7 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from tests.tss.nodes import Site
-from tss.ceremonies import mailbox
+from tests.tss.nodes import Site, submit_envelope
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, Message, RequestEvent
 from tss.requests import retention
@@ -25,7 +24,7 @@ def test_mailbox_of_an_ended_ceremony(site: Site, monkeypatch: pytest.MonkeyPatc
     assert retention.prune()["messages"] == 0
     alice = site.signers[0]
     with pytest.raises(ItemRefused):
-        mailbox.store(node=alice.row, data=alice.envelope(ceremony, 0, b"other"))
+        submit_envelope(node=alice.row, data=alice.envelope(ceremony, 0, b"other"))
     assert retention.prune()["messages"] == 0
     events = RequestEvent.objects.count()
     Ceremony.objects.update(finished_at=timezone.now() - timedelta(days=8))

@@ -11,9 +11,9 @@ from audit import services as audit
 from tests.standing import standing
 from tests.tss.asking import TARGET, refused, replaced
 from tests.tss.books import check_books
-from tests.tss.nodes import Signer, Site, drive, fresh
+from tests.tss.nodes import Signer, Site, drive, fresh, submit_envelope
 from tss import services
-from tss.ceremonies import mailbox, supervisor
+from tss.ceremonies import supervisor
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Message, RequestEvent, SetStatement, ShareSet, State, TssRequest
 from tss.requests import retention
@@ -305,6 +305,6 @@ def test_stalled_ceremony_takes_no_second_message_for_a_slot(site: Site, ceremon
     stall(ceremony)
     bob: Signer = site.signers[1]
     with pytest.raises(ItemRefused) as caught:
-        mailbox.store(node=bob.row, data=bob.envelope(ceremony, 2, b"something else"))
+        submit_envelope(node=bob.row, data=bob.envelope(ceremony, 2, b"something else"))
     assert caught.value.code == "equivocation"
     assert ceremony.evidence.count() == 1

@@ -11,14 +11,13 @@ from hypothesis import strategies as st
 from audit.models import AuditRow
 from tests.tss.asking import member, own, replaced
 from tests.tss.books import check_books
-from tests.tss.nodes import Signer, Site, fresh
+from tests.tss.nodes import Signer, Site, fresh, submit_decision
 from tss import jobs
 from tss.documents import intent_of
 from tss.errors import ItemRefused
 from tss.jobs import JobKind
 from tss.models import Approval, TssRequest
 from tss.representation import serialize_request
-from tss.requests import decisions
 from vaults.actors import Actor
 from vaults.models import Group
 from wire.approval import Approval as WireApproval
@@ -45,7 +44,7 @@ def refused(signer: Signer, value: dict[str, Any]) -> str:
     """The code of the refusal, which stored nothing."""
     before = list(Approval.objects.order_by("pk").values())
     with pytest.raises(ItemRefused) as caught:
-        decisions.decide(node=signer.row, value=value)
+        submit_decision(node=signer.row, value=value)
     assert list(Approval.objects.order_by("pk").values()) == before
     return caught.value.code
 
@@ -104,7 +103,7 @@ def test_holder_of_both_groups_votes_once_and_counts_in_both(keyed: Site) -> Non
 def test_p01_replayed_approval_counts_once(keyed: Site, request_: TssRequest) -> None:
     value = keyed.signers[0].decision(request_)
     for _ in range(3):
-        decisions.decide(node=keyed.signers[0].row, value=value)
+        submit_decision(node=keyed.signers[0].row, value=value)
     assert fresh(request_).version == 1
     assert serialize_request(fresh(request_))["approvals"]["received"] == 1
 
@@ -269,7 +268,7 @@ def test_p15_replayed_withdrawal(keyed: Site, request_: TssRequest) -> None:
     a.decide(request_)
     value = a.decision(request_, "withdraw")
     for _ in range(2):
-        decisions.decide(node=a.row, value=value)
+        submit_decision(node=a.row, value=value)
     assert fresh(request_).version == 2
 
 
@@ -332,7 +331,7 @@ def test_p18_another_encoding_of_a_signature_is_no_signature(
     }[part]
     assert refused(a, value | {"signature": forged.hex()}) == "bad_signature"
     with pytest.raises(WireError, match="lower-case hex"):
-        decisions.decide(node=a.row, value=value | {"signature": value["signature"].upper()})
+        submit_decision(node=a.row, value=value | {"signature": value["signature"].upper()})
 
 
 def test_p18_second_valid_signature_is_not_counted_again(keyed: Site, request_: TssRequest) -> None:

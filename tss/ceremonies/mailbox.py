@@ -15,13 +15,6 @@ from vaults.models import Node
 from wire.envelope import ABORT, Envelope, EnvelopeError
 
 
-def store(*, node: Node, data: bytes) -> None:
-    """Put a node's envelope into its slot; see `take`. Raises ItemRefused, or EnvelopeError for bytes
-    that are not an envelope."""
-    for refusal in take([(node, data)]).values():
-        raise refusal
-
-
 def take(said: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:
     """Put envelopes into their slots, each from a node; the same message again changes nothing.
 

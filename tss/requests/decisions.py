@@ -47,13 +47,6 @@ _VOTER = Prepared(
 )
 
 
-def decide(*, node: Node, value: Json) -> None:
-    """Take a holder's signed decision; see `take`. Raises ItemRefused, or WireError for a malformed
-    value."""
-    for refusal in take([(node, value)]).values():
-        raise refusal
-
-
 def take(said: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[int, Exception]:
     """Take signed decisions, each from a node. The same bytes again change nothing; only a withdrawal comes
     after an approval.
