@@ -19,7 +19,6 @@ _logs_calls = _calls.hasHandlers()
 django.setup(set_prefix=False)
 _calls.propagate = _logs_calls
 
-from django.apps import apps  # noqa: E402
 from django.conf import settings  # noqa: E402
 from django.urls import get_resolver  # noqa: E402
 
@@ -31,7 +30,6 @@ from config.layers.programs import is_of_program  # noqa: E402
 from config.layers.request_ids import RequestIds  # noqa: E402
 from config.layers.response_signing import ResponseSigning  # noqa: E402
 from runtime import stopping  # noqa: E402
-from runtime.forwarding import Forwarding  # noqa: E402
 
 
 class Site:
@@ -51,14 +49,6 @@ class Site:
             await send({"type": "websocket.close", "code": 1008})
 
 
-def _forwarding() -> Forwarding | None:
-    if not apps.is_installed("tss"):
-        return None  # a relay by itself has no nodes
-    from tss.nodes.handing_in import forwarding
-
-    return forwarding
-
-
 def _load_for_good() -> None:
     """Load all views, and let the garbage collector pass over them: it stopped every call for 0.1 s."""
     _ = get_resolver().url_patterns
@@ -67,14 +57,11 @@ def _load_for_good() -> None:
 
 async def _lifespan(receive: Receive, send: Send) -> None:
     embedded = settings.QUORATE.get("EMBEDDED_WORKER", False)
-    forwarding = _forwarding()
     while True:
         message = await receive()
         if message["type"] == "lifespan.startup":
             stopping.watch()
             _load_for_good()
-            if forwarding:
-                forwarding.join()
             try:
                 if embedded:
                     # Production has no embedded worker and never loads it.
@@ -86,8 +73,6 @@ async def _lifespan(receive: Receive, send: Send) -> None:
                 raise
             await send({"type": "lifespan.startup.complete"})
         elif message["type"] == "lifespan.shutdown":
-            if forwarding:
-                await forwarding.leave()
             if embedded:
                 from config import embedded_worker
 

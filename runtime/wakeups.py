@@ -14,7 +14,7 @@ import os
 import secrets
 import threading
 from collections import deque
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import TypeVar
 from weakref import WeakKeyDictionary
@@ -213,7 +213,7 @@ def _written(rings: Sequence[Ring]) -> str:
         for key, letter in rings
         if not letter and any(key == other for other, text in rings if text)
     ]
-    return "\n".join((process(), *keys, *sent, *both))
+    return "\n".join((_process_id(), *keys, *sent, *both))
 
 
 def _read(lines: Sequence[str]) -> list[Ring]:
@@ -222,8 +222,8 @@ def _read(lines: Sequence[str]) -> list[Ring]:
     return [(each, "") for each in lines if " " not in each and each not in with_letter] + sent
 
 
-def process() -> str:
-    """What this process is called among all of the site."""
+def _process_id() -> str:
+    """Return a name that no other process of the coordinator has."""
     return f"{os.getpid()}-{_token}"
 
 
@@ -235,34 +235,9 @@ def _listen() -> None:
 
 
 async def _relay() -> None:
-    """Pass on what other processes publish."""
+    """Pass on what other processes publish until the task is cancelled. Reconnect while Redis is down."""
     clock = asyncio.get_running_loop().time
     rung_at = clock()
-
-    def connected(client: "redis.asyncio.Redis | None") -> None:
-        """Rings are lost while nobody listens."""
-        nonlocal rung_at
-        if client is not None or clock() - rung_at > _DEAF_S:
-            rung_at = clock()
-            _hub.ring()
-
-    await listen(CHANNEL, _pass_on, connected)
-
-
-def _pass_on(message: bytes) -> None:
-    origin, *keys = message.decode(errors="replace").split("\n")
-    # Its own rings this process has answered already.
-    if origin != process():
-        _hub.ring(_read(keys))
-
-
-async def listen(
-    channel: str, heard: Callable[[bytes], None], connected: "Callable[[redis.asyncio.Redis | None], None]"
-) -> None:
-    """Hear what is published there until the task is cancelled; reconnects while Redis is away.
-
-    connected: gets the client once it listens, and None each time that it fails.
-    """
     url = settings.QUORATE["REDIS_URL"]
     while not _ending():
         try:
@@ -273,17 +248,28 @@ async def listen(
                 ) as client,
                 client.pubsub() as pubsub,
             ):
-                await pubsub.subscribe(channel)
+                await pubsub.subscribe(CHANNEL)
                 while not _ending():
                     match await pubsub.get_message(timeout=_SOCKET_TIMEOUT_S):
                         case {"type": "subscribe"}:
-                            connected(client)
+                            # Wake-ups were lost while this process was not subscribed.
+                            rung_at = clock()
+                            _hub.ring()
                         case {"type": "message", "data": message}:
-                            heard(message)
+                            _pass_on(message)
         except (RedisError, OSError) as error:
             logger.warning("wake-ups interrupted, reconnecting: %s", error)
-            connected(None)
+            if clock() - rung_at > _DEAF_S:
+                rung_at = clock()
+                _hub.ring()
             await asyncio.sleep(_RECONNECT_S)
+
+
+def _pass_on(message: bytes) -> None:
+    origin, *keys = message.decode(errors="replace").split("\n")
+    # This process has delivered its own wake-ups already.
+    if origin != _process_id():
+        _hub.ring(_read(keys))
 
 
 def _ending() -> bool:

@@ -13,7 +13,6 @@ from tss.models import (
     Freeze,
     Introduction,
     Message,
-    Owner,
     Participant,
     PolicyStatement,
     ProvedSet,
@@ -147,11 +146,6 @@ class IntroductionAdmin(ReadOnlyAdmin):
 class ReportedSetAdmin(ReadOnlyAdmin):
     organisation_path = "group__vault__organisation"
     list_display = ("group", "node", "epoch", "noticed_at")
-
-
-@admin.register(Owner)
-class OwnerAdmin(ReadOnlyAdmin):
-    list_display = ("vault", "process", "leased_until", "fence")
 
 
 @admin.register(Erasure)

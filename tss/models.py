@@ -12,7 +12,6 @@ from django.db.models import Q
 from django.utils import timezone
 
 from mpc.signing import EARLY
-from runtime.models import Leased
 from vaults.models import Group, Node, Organisation, Vault
 
 
@@ -626,13 +625,3 @@ class PolicyStatement(models.Model):
 
     def __str__(self) -> str:
         return f"{self.vault_id} by {self.node_id}"
-
-
-class Owner(Leased):
-    """The web process that takes what a vault's nodes hand in, while its lease lasts (tss.owners)."""
-
-    vault = models.OneToOneField(Vault, primary_key=True, on_delete=models.CASCADE, related_name="+")
-    process = models.CharField(max_length=64, blank=True)
-
-    def __str__(self) -> str:
-        return f"{self.process} of {self.vault_id}"

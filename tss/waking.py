@@ -4,7 +4,6 @@ from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 
 from runtime import wakeups
-from tss.memory import Mailbox
 from tss.models import Ceremony, TssRequest
 from tss.requests.approvals import voters_of
 
@@ -16,7 +15,7 @@ def wake_holders(request: TssRequest) -> None:
 
 def wake_participants(ceremony: Ceremony) -> None:
     """Wake the participants of a ceremony after the commit."""
-    wake(Mailbox.of(ceremony).members)
+    wake(ceremony.members.values_list("node", flat=True))
 
 
 def wake(nodes: Iterable[str], letters: Mapping[str, str] = MappingProxyType({})) -> None:

@@ -2,7 +2,7 @@
 
 Nothing stands still here: nodes hear by their streams, and a kill meets requests in every step. Each request
 must end signed once, or with a reason where a node was killed; and afterwards the vault still signs. The site
-has two web processes, of which `owner` is the one that has the vault: the other has to take it over.
+has two web processes, and the victim `web` is the busier one: the other has to complete its requests.
 """
 
 import os
@@ -12,6 +12,7 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +21,7 @@ from client import ApiError, Unreachable
 from tests.campaigns.kill_matrix import MAIN, SERVERS, SETTINGS, process_of
 from tests.live.stack import Stack, running
 
-VICTIMS = ("owner", *SERVERS, *MAIN)
+VICTIMS = ("web", *SERVERS, *MAIN)
 _CALLERS, _BEFORE_S, _AWAY_S, _AFTER_S = 4, 2.0, 2.0, 2.0
 _SCHEMES = ("ecdsa", "ed25519", "bip340")
 _PATIENCE_S = 150.0
@@ -72,15 +73,15 @@ def kill_while_signing(stack: Stack, vault_id: str, victim: str) -> str:
     callers = Callers(stack, vault_id, f"{victim} {time.time_ns()}")
     try:
         time.sleep(_BEFORE_S)
-        owner = _owner(stack)
         _kill(stack, victim)
+        answered_before = len(callers.answered)
         time.sleep(_AWAY_S)
         _restart(stack, victim)
         time.sleep(_AFTER_S)
     finally:
         callers.stop()
     stack.wait_for(lambda: stack.sql(_OPEN) == [(0,)], f"{victim}: every request to end", _PATIENCE_S)
-    assert victim != "owner" or _owner(stack) != owner, "nobody has taken the vault over"
+    assert victim != "web" or len(callers.answered) > answered_before, "no request was served after the kill"
     assert stack.sql(_TWICE) == [], f"{victim}: a request was signed twice"
     known = set(callers.answered.values())
     for message in callers.asked:
@@ -105,26 +106,30 @@ def _is_signed(stack: Stack, request_id: str, callers: Callers) -> bool:
     return True
 
 
-def _owner(stack: Stack) -> int:
-    """The process id of the vault's owner."""
-    [(process,)] = stack.wait_for(
-        lambda: stack.sql("SELECT process FROM tss_owner WHERE process <> ''"), "an owner"
-    )
-    return int(process.partition("-")[0])
+def _busiest_web_process(stack: Stack) -> int:
+    """Return the id of the web process that has used the most processor time."""
+    server = stack.processes.children["site"].pid
+    ticks = {}
+    for stat in Path("/proc").glob("[0-9]*/stat"):
+        with suppress(OSError):  # the process has ended
+            # After the name come the state, the parent's id and, from the 12th field on, processor times.
+            fields = stat.read_text().rpartition(") ")[2].split()
+            if int(fields[1]) == server and b"spawn_main" in stat.with_name("cmdline").read_bytes():
+                ticks[int(stat.parent.name)] = int(fields[11]) + int(fields[12])
+    assert len(ticks) == 2, f"expected two web processes, found {len(ticks)}"
+    return max(ticks, key=ticks.__getitem__)
 
 
 def _kill(stack: Stack, victim: str) -> None:
-    if victim == "owner":
-        owner = _owner(stack)
-        assert os.getpgid(owner) == stack.processes.children["site"].pid
-        os.kill(owner, signal.SIGKILL)
+    if victim == "web":
+        os.kill(_busiest_web_process(stack), signal.SIGKILL)
         return
     server = getattr(stack, victim, None) if victim in ("redis", "postgres") else None
     server.kill() if server else stack.kill(process_of(victim))
 
 
 def _restart(stack: Stack, victim: str) -> None:
-    if victim == "owner":
+    if victim == "web":
         return  # the server starts another by itself
     server = getattr(stack, victim, None) if victim in ("redis", "postgres") else None
     server.start() if server else stack.restart(process_of(victim))

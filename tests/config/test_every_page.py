@@ -130,7 +130,6 @@ ORGANISATION = {
 SITE = {
     "audit": "auditcheckpoint checkpointwitness",
     "auth": "user",
-    "tss": "owner",
     "vaults": "rowcount signedrequest",
     "webhooks": "nodepresence",
 }

@@ -34,7 +34,7 @@ from tss import jobs
 from tss.builders import Wish
 from tss.ceremonies import driver
 from tss.models import OPEN_STATES, TssRequest
-from tss.nodes import calls, handing_in, history, introductions, policies
+from tss.nodes import calls, history, introductions, policies
 from tss.services import create_request
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -79,10 +79,10 @@ class Direct:
 
     def hand_in(self, items: dict[str, Json]) -> Answer:
         self.handed_in.append(items)
-        [taken] = handing_in.take([self._call(ITEMS_PATH, items)])
+        [taken] = calls.hand_in([self._call(ITEMS_PATH, items)])
         if isinstance(taken, Exception):
             raise taken
-        return News.from_json(taken.answer)
+        return News.from_json(taken)
 
     def introduce(self, words: Sequence[Introduction], digests: Sequence[str]) -> tuple[Introduction, ...]:
         body = {"introductions": [each.to_json() for each in words], "digests": list(digests)}

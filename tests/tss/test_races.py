@@ -16,8 +16,8 @@ from django.utils import timezone
 from audit import services as audit
 from tests.tss.books import check_books
 from tests.tss.nodes import Signer, Site, drive, fresh, submit_envelope
-from tests.tss.owning import Rounds, hand_in, vote
 from tests.tss.racing import FEWER_ROUNDS, ROUNDS, racers
+from tests.tss.submitting import Rounds, hand_in, vote
 from tests.tss.test_signing import signing
 from tss import jobs, services
 from tss.ceremonies import driver, opening, supervisor
@@ -369,8 +369,8 @@ def test_two_messages_for_one_slot_at_once(site: Site, rounds: int) -> None:
 
 
 @fewer_rounds
-def test_p06_the_owner_against_processes_that_go_by_the_rows(keyed: Site, rounds: int) -> None:
-    """What it keeps of a request and its mailbox never counts against what others write at that moment."""
+def test_p06_submitted_items_race_with_sync_requests(keyed: Site, rounds: int) -> None:
+    """A request or mailbox that was read before the lock never overrides what others write meanwhile."""
     alice, bob, carol = keyed.signers
     with racers(3) as run:
         for _ in range(rounds):

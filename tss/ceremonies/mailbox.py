@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 from audit import rationing
 from mpc.signing import KEY_PROOF
-from tss import jobs, memory
+from tss import jobs
 from tss.ceremonies import blame, evidence, rounds, slots, supervisor
+from tss.ceremonies.rounds import Mailbox
 from tss.documents import any_context_of, names_of
 from tss.errors import REFUSALS, ItemRefused
-from tss.memory import Mailbox
 from tss.models import Ceremony, CeremonyState, Message
 from vaults.actors import Actor
 from vaults.models import Node
@@ -29,8 +29,7 @@ def take(said: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:
             envelopes[place] = Envelope.parse(data)
         except EnvelopeError as error:
             refused[place] = error
-    kept = memory.at_hand()
-    mailboxes = kept.mailboxes(dict.fromkeys(each.session_id.hex() for each in envelopes.values()))
+    mailboxes = rounds.load_mailboxes(dict.fromkeys(each.session_id.hex() for each in envelopes.values()))
     good: dict[int, tuple[Mailbox, Envelope]] = {}
     for place, envelope in envelopes.items():
         node = said[place][0]
@@ -39,7 +38,7 @@ def take(said: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:
         except REFUSALS as error:
             refused[place] = error
         else:
-            good[place], kept.vaults[node.pk] = (mailbox, envelope), mailbox.ceremony.vault_id
+            good[place] = mailbox, envelope
     complete, new = _put(list(good.values()))
     for (place, (mailbox, envelope)), is_new in zip(list(good.items()), new, strict=True):
         try:
@@ -83,7 +82,7 @@ def _conclude(complete: Sequence[Mailbox]) -> dict[str, Exception]:
         if each.ceremony.changes_shares or each.ceremony.protocol == KEY_PROOF:
             jobs.ring(jobs.JobKind.DRIVE_CEREMONY, each.ceremony.session_id)
         else:
-            here.append(each)
+            here.append(each.ceremony)
     return supervisor.conclude_all(here)
 
 

@@ -17,12 +17,11 @@ from mpc.signing import EARLY
 from runtime import clock
 from runtime.prepared import Prepared, Question, ahead, at_once
 from runtime.together import insertion, new
-from tss import jobs, memory, proofs, services, waking
+from tss import jobs, proofs, services, waking
 from tss.ceremonies import attempts, rounds
 from tss.ceremonies.early import FirstRound, first_round
 from tss.documents import intent_of, session_context, signing_context
 from tss.errors import Stale
-from tss.memory import Mailbox
 from tss.models import (
     Ceremony,
     CeremonyState,
@@ -237,9 +236,7 @@ def _open(
         )
         for node_id, index in members.items()
     ]
-    mailbox, first = Mailbox(ceremony, members), early.envelopes if early else ()
-    for envelope in first:
-        mailbox.has(envelope)
+    first = early.envelopes if early else ()
 
     def rows() -> None:
         if makes_shares:
@@ -257,7 +254,6 @@ def _open(
             approval.early = ""  # for rows that this transaction has yet to write
         if first:
             waking.wake(members, letters.messages(ceremony.session_id, 0, first, members))
-        transaction.on_commit(lambda: memory.at_hand().keep_mailbox(mailbox), robust=True)
 
     transition(request=request, to=State.RUNNING, actor=_DRIVER, rows=rows)
 

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from itertools import compress
+from typing import NamedTuple
 
 from django.db import connection
 
@@ -12,8 +12,7 @@ from runtime import clock
 from runtime.prepared import Prepared, Statement, at_once
 from runtime.together import insertion_if, new
 from tss import waking
-from tss.memory import Mailbox
-from tss.models import Ceremony, CeremonyState, Message
+from tss.models import Ceremony, CeremonyState, Message, Participant
 from tss.nodes import letters
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.session import DEALING_PROTOCOLS
@@ -36,6 +35,12 @@ RETURNING session_id
 """
 _QUEUE = "SELECT 1 FROM tss_ceremony WHERE session_id = ANY(%s) ORDER BY session_id FOR NO KEY UPDATE"
 _LISTENS = "SELECT 1 FROM tss_ceremony WHERE session_id = %s AND state IN (%s, %s)"
+# A round with a larger message does not fit into a pushed event; the nodes fetch it with `sync`.
+_MAX_PUSHED_BODY = 3 << 16
+_CEREMONY = Prepared(
+    lambda session: Ceremony.objects.select_related("request__target_group").filter(pk=session)
+)
+_MEMBERS = Prepared(lambda session: Participant.objects.filter(ceremony=session).values_list("node", "index"))
 _STANDS = Prepared(
     lambda ceremony: Ceremony.objects.filter(pk=ceremony).values_list("state", "round", "progress_at")
 )
@@ -55,6 +60,23 @@ _PUBLIC = Prepared(
 )
 
 
+class Mailbox(NamedTuple):
+    """A ceremony and its participants. `members` maps each node id to the participant's index."""
+
+    ceremony: Ceremony
+    members: dict[str, int]
+
+
+def load_mailboxes(session_ids: Iterable[str]) -> dict[str, Mailbox]:
+    """Return the mailboxes of the ceremonies that exist, by session id."""
+    results = at_once(*(query.on(session=each) for each in session_ids for query in (_CEREMONY, _MEMBERS)))
+    return {
+        ceremony.pk: Mailbox(ceremony, dict(members))
+        for found, members in zip(results[::2], results[1::2], strict=True)
+        for ceremony in found
+    }
+
+
 def advance(ceremony: Ceremony) -> bool:
     """Move on if the round is complete and wake the participants; whether all rounds are complete now.
 
@@ -64,7 +86,7 @@ def advance(ceremony: Ceremony) -> bool:
     is served once this has moved past it, and never of a ceremony that failed before: so nobody can hold all
     `prepared` signatures of a ceremony that the rows call failed and not stalled.
     """
-    return bool(advanced([Mailbox.of(ceremony)])[0])
+    return bool(advanced([Mailbox(ceremony, dict(_MEMBERS(session=ceremony.pk)))])[0])
 
 
 def advanced(
@@ -83,8 +105,7 @@ def advanced(
     moves = (ask for each in going for ask in (_moving(each.ceremony), _STANDS.on(ceremony=each.ceremony.pk)))
     answers = iter(at_once(*queue, *(_storing(*each) for each in storing), *moves)[len(queue) :])
     stored = [bool(next(answers)) for _ in storing]
-    for mailbox, envelope in compress(storing, stored):
-        mailbox.has(envelope)
+    oversized = {(box.ceremony.pk, each.round) for box, each in storing if len(each.body) > _MAX_PUSHED_BODY}
     behind = []
     for mailbox, moved, [stands] in zip(going, answers, answers, strict=True):
         ceremony, number = mailbox.ceremony, mailbox.ceremony.round
@@ -95,7 +116,7 @@ def advanced(
             complete += [mailbox] if ended else []
             # Whoever signs has said all by then.
             if ceremony.changes_shares or not ended:
-                _pass_on(mailbox, number)
+                _pass_on(mailbox, number, oversized=(ceremony.pk, number) in oversized)
         elif storing and ceremony.round > number and not ended:
             behind.append(mailbox)  # these messages may be of a round that it was not known to be in
     return complete + (advanced(behind)[0] if behind else []), stored
@@ -113,16 +134,14 @@ def _storing(mailbox: Mailbox, envelope: Envelope) -> Statement:
     return insertion_if(row(mailbox.ceremony, envelope), listens, "ON CONFLICT DO NOTHING RETURNING id")
 
 
-def _pass_on(mailbox: Mailbox, round: int) -> None:
-    """Send the participants a round that is complete; what is for one alone is not kept after that."""
-    ceremony, said = mailbox.ceremony, mailbox.of_round(round)
-    if round in mailbox.bulky:
-        waking.wake(mailbox.members)
-    else:
-        if len(said) < expected(ceremony, round):
-            said = [Envelope.parse(bytes(each)) for each in _ROUND(ceremony=ceremony.pk, round=round)]
-        waking.wake(mailbox.members, letters.messages(ceremony.session_id, round, said, mailbox.members))
-    mailbox.envelopes = {slot: each for slot, each in mailbox.envelopes.items() if not each.recipient}
+def _pass_on(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
+    """Push a complete round to the participants, or only wake them if the round is too large."""
+    ceremony, members = mailbox
+    if oversized:
+        waking.wake(members)
+        return
+    envelopes = [Envelope.parse(bytes(each)) for each in _ROUND(ceremony=ceremony.pk, round=round)]
+    waking.wake(members, letters.messages(ceremony.session_id, round, envelopes, members))
 
 
 def _moving(ceremony: Ceremony) -> Statement:
@@ -152,12 +171,10 @@ def silent(ceremony: Ceremony) -> list[int]:
     return [index for index in indices if heard[index] < wanted]
 
 
-def transcript(ceremony: Ceremony, known: Iterable[Envelope] = ()) -> dict[int, dict[int, bytes]]:
-    """The bodies for everybody so far: round -> sender -> body. known: stored ones, which may be all."""
-    public = [each for each in known if not each.recipient]
-    if len(public) < ceremony.participants * DELIVERIES[ceremony.protocol].count(Delivery.BROADCAST):
-        public = [Envelope.parse(bytes(each)) for each in _PUBLIC(ceremony=ceremony.pk)]
+def transcript(ceremony: Ceremony) -> dict[int, dict[int, bytes]]:
+    """Return the bodies of the broadcast messages so far: round -> sender -> body."""
     bodies: dict[int, dict[int, bytes]] = {number: {} for number in range(ceremony.rounds)}
-    for message in sorted(public, key=lambda each: each.slot):
+    for data in _PUBLIC(ceremony=ceremony.pk):
+        message = Envelope.parse(bytes(data))
         bodies[message.round][message.sender] = message.body
     return bodies

@@ -1,6 +1,5 @@
 """What a Sign request ends with: signatures that the mailbox's public messages amount to, each verified."""
 
-from collections.abc import Iterable
 from typing import cast
 
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
@@ -15,14 +14,13 @@ from tss.ceremonies import rounds
 from tss.documents import intent_of, signing_context_of, source_statement
 from tss.models import Ceremony, SigningResult, State, TssRequest
 from tss.requests.lifecycle import add
-from wire.envelope import Envelope
 from wire.fields import WireError
 
 _RESULT = Prepared(lambda request: SigningResult.objects.filter(request=request))
 
 
-def combined(ceremony: Ceremony, known: Iterable[Envelope]) -> tuple[Signature, ...]:
-    """One signature for each item, from complete rounds. known: see `rounds.transcript`.
+def combined(ceremony: Ceremony) -> tuple[Signature, ...]:
+    """One signature for each item, from complete rounds.
 
     Raises ProtocolAbort where there is none, FaultyParticipant if it proves who is at fault; and what
     `signing_context_of` raises.
@@ -30,7 +28,7 @@ def combined(ceremony: Ceremony, known: Iterable[Envelope]) -> tuple[Signature, 
     statement = source_statement(ceremony)
     if statement is None:
         raise WireError("intent.source", "is missing")
-    return schemes.combine(signing_context_of(ceremony), statement, rounds.transcript(ceremony, known))
+    return schemes.combine(signing_context_of(ceremony), statement, rounds.transcript(ceremony))
 
 
 def keep(request: TssRequest, signatures: tuple[Signature, ...]) -> None:

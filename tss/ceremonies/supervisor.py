@@ -25,7 +25,6 @@ from tss.ceremonies.attempts import NextAttempt
 from tss.ceremonies.opening import next_check, wait_again
 from tss.documents import names_of, node_ids
 from tss.errors import REFUSALS, Stale
-from tss.memory import Mailbox
 from tss.models import Ceremony, CeremonyState, ShareSet, State, TssRequest
 from tss.nodes import letters
 from tss.requests import erasing
@@ -105,7 +104,7 @@ def _drive(ceremony: Ceremony) -> datetime | None:
 def _conclude_erase(ceremony: Ceremony) -> None:
     """Combine the Main group's proof and complete the Erase, or fail it and name the cause."""
     try:
-        proof = b"".join(each.signature for each in signatures.combined(ceremony, ()))
+        proof = b"".join(each.signature for each in signatures.combined(ceremony))
     except ProtocolAbort as error:
         judged(ceremony, blame.broken(ceremony, error), actor=_DRIVER)
         return
@@ -123,27 +122,26 @@ def _conclude_erase(ceremony: Ceremony) -> None:
 
 def conclude_signing(ceremony: Ceremony) -> None:
     """`conclude_all` for one; raises what went wrong."""
-    for fault in conclude_all([Mailbox(ceremony, {})]).values():
+    for fault in conclude_all([ceremony]).values():
         raise fault
 
 
-def conclude_all(mailboxes: Sequence[Mailbox]) -> dict[str, Exception]:
+def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
     """End signing ceremonies whose messages are all in: with signatures, or without and with a reason.
 
     Returns what went wrong with one, by its id.
     """
-    ceremonies = [each.ceremony for each in mailboxes]
     made: dict[Ceremony, tuple[Signature, ...]] = {}
     broken: dict[str, ProtocolAbort] = {}
     faults: dict[str, Exception] = {}
     # In the order in which all lock their rows.
-    for each in sorted(mailboxes, key=lambda each: each.ceremony.pk):
+    for each in sorted(ceremonies, key=lambda each: each.pk):
         try:
-            made[each.ceremony] = signatures.combined(each.ceremony, each.envelopes.values())
+            made[each] = signatures.combined(each)
         except ProtocolAbort as error:
-            broken[each.ceremony.pk] = error
+            broken[each.pk] = error
         except REFUSALS as error:
-            faults[each.ceremony.pk] = error
+            faults[each.pk] = error
 
     def step() -> None:
         for ceremony, signed in made.items():

@@ -15,10 +15,10 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
 from runtime import polling, wakeups
+from runtime.combined import Combined
 from runtime.threads import in_thread
 from tss.nodes import calls, inbox
 from tss.nodes.calls import Call
-from tss.nodes.handing_in import hand_in
 from vaults.errors import ErrorCode, ServiceError
 from wire import node_request
 
@@ -43,8 +43,12 @@ def _view(answer: Callable[[Call], Awaitable[dict[str, Any] | None]]) -> View:
     return view
 
 
+# Nodes are notified at the same time and so respond at the same time: their requests share a transaction.
+_submit = Combined(calls.hand_in)
+
+
 async def _items(call: Call) -> dict[str, Any] | None:
-    answer = await hand_in(call)
+    answer = await _submit(call)
     # A body goes out by itself, and would wake the node a second time.
     return answer if answer["errors"] else None
 

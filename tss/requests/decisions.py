@@ -1,18 +1,19 @@
 """What holders' nodes decide: signed approvals, rejections and withdrawals, and refusals to take part."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from django.utils import timezone
 
 from audit import rationing
-from runtime.prepared import Prepared
-from tss import memory, services
+from runtime.prepared import Prepared, at_once
+from tss import services
 from tss.ceremonies import supervisor
 from tss.documents import cards_of
 from tss.errors import REFUSALS, ItemRefused
 from tss.models import (
     OPEN_STATES,
+    Approval,
     Ceremony,
     CeremonyState,
     Refusal,
@@ -22,7 +23,7 @@ from tss.models import (
     Voter,
 )
 from tss.nodes import proved
-from tss.requests.approvals import voters_of
+from tss.requests.approvals import know_approvals, know_voters, voters_of
 from tss.requests.lifecycle import note, with_fresh
 from tss.requests.voting import Ballot, cast_all
 from vaults.actors import Actor
@@ -45,6 +46,9 @@ _VOTER = Prepared(
         node=node, request=TssRequest.objects.filter(digest=digest).values("pk")[:1]
     )
 )
+_REQUEST = Prepared(lambda digest: TssRequest.objects.select_related("target_group").filter(digest=digest))
+_VOTERS = Prepared(lambda digest: Voter.objects.filter(request__digest=digest))
+_APPROVALS = Prepared(lambda digest: Approval.objects.filter(request__digest=digest).order_by("pk"))
 
 
 def take(said: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[int, Exception]:
@@ -65,19 +69,32 @@ def take(said: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[i
             refused[place] = error
             approvals.pop(place, None)
     votes: dict[int, tuple[Voter, Ballot]] = {}
-    kept = memory.at_hand()
-    requests = kept.requests(dict.fromkeys(each.digest.hex() for each in approvals.values()))
+    requests = _load_requests(dict.fromkeys(each.digest.hex() for each in approvals.values()))
     for place, approval in approvals.items():
         node, request = said[place][0], requests.get(approval.digest.hex())
         try:
             voter = _voting(voters_of(request).get(node.pk) if request else None, node)
             votes[place] = _vote(voter, approval, early[place] if early else "")
-            kept.vaults[node.pk] = voter.request.vault_id
         except REFUSALS as error:
             refused[place] = error
     outcomes = cast_all(list(votes.values())) if votes else []
     counted = zip(votes, outcomes, strict=True)
     return refused | {place: refusal for place, refusal in counted if refusal is not None}
+
+
+def _load_requests(digests: Iterable[str]) -> dict[str, TssRequest]:
+    """Return the requests that exist, by digest, each with its voters and approvals."""
+    # The request is read first: a decision that commits in between changes its version, and is noticed.
+    results = at_once(
+        *(query.on(digest=each) for each in digests for query in (_REQUEST, _VOTERS, _APPROVALS))
+    )
+    requests = {}
+    for found, voters, approvals in zip(results[::3], results[1::3], results[2::3], strict=True):
+        for request in found:
+            know_voters(request, voters)
+            know_approvals(request, approvals)
+            requests[request.digest] = request
+    return requests
 
 
 def _vote(voter: Voter, approval: wire_approval.Approval, early: str) -> tuple[Voter, Ballot]:

@@ -220,7 +220,10 @@ def with_all(
     ids = sorted({each.pk for each in requests})
 
     def compare_and_step() -> T:
-        with ahead(*asking, first=(*locks, _STAMPS.on(requests=ids))) as (*_, stamps):
+        # A request without its approvals will be read again in any case.
+        incomplete = [each for each in requests if not approvals.knows_approvals(each)]
+        expected = (*asking, *_fresh_queries(incomplete))
+        with ahead(*expected, first=(*locks, _STAMPS.on(requests=ids))) as (*_, stamps):
             _read_anew([each for each in requests if _stamp(each) not in stamps])
             return step()
 
@@ -257,12 +260,19 @@ def _stamp(request: TssRequest) -> tuple[Any, ...] | None:
     return *(getattr(request, name) for name in _STAMP), *(getattr(group, name) for name in _GROUP_STAMP)
 
 
+def _fresh_queries(requests: Sequence[TssRequest]) -> list[Question]:
+    """Return the queries that `_read_anew` runs for these requests."""
+    ids = sorted({each.pk for each in requests})
+    return [_FRESH.on(requests=ids), approvals.question(ids)] if ids else []
+
+
 def _read_anew(requests: Sequence[TssRequest]) -> None:
     """In their place, for whoever else has them. Raises TssRequest.DoesNotExist."""
     if not requests:
         return
-    ids = sorted({each.pk for each in requests})
-    found, decided = at_once(_FRESH.on(requests=ids), approvals.question(ids))
+    queries = _fresh_queries(requests)
+    with ahead(*queries):
+        found, decided = (query() for query in queries)
     rows = {each.pk: each for each in found}
     for request in requests:
         if request.pk not in rows:

@@ -9,7 +9,7 @@ from django.db import transaction
 
 from runtime.prepared import Statement, ahead
 from runtime.together import insertion, new
-from tss import freezes, memory, waking
+from tss import freezes, waking
 from tss.builders import BUILDERS, Draft, Wish, safety, signing
 from tss.builders.software import SINCE, Asked, newer_in
 from tss.builders.sources import needed_decoding, own
@@ -162,7 +162,6 @@ def _announce(request: TssRequest, wish: Wish, electorate: Sequence[Voter]) -> N
         know_approvals(request, [])
         if request.type in COMPATIBLE_TYPES:
             counts.count(count_scope(request.target_group_id))
-        memory.made(request, electorate)
         waking.wake(voters_of(request), letters.shown(request))
         opened(request, wish.actor)
 

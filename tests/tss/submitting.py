@@ -1,4 +1,4 @@
-"""Holders whose items go the way of POST /node/v1/items, to the owner of their vault in this process."""
+"""Helpers that submit decisions and messages as POST /node/v1/items does."""
 
 import time
 from collections.abc import Sequence
@@ -11,7 +11,7 @@ from tests.tss.nodes import Signer
 from tests.tss.syncing import base64
 from tss.documents import signing_context_of
 from tss.models import Ceremony, TssRequest
-from tss.nodes import handing_in
+from tss.nodes import calls
 from tss.nodes.api import posted
 from tss.nodes.calls import Call
 from wire.canonical import canonical_bytes
@@ -26,10 +26,10 @@ def call_of(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[by
 
 def hand_in(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()) -> list[str]:
     """The codes of what was refused."""
-    [taken] = handing_in.take([call_of(signer, decisions, messages)])
+    [taken] = calls.hand_in([call_of(signer, decisions, messages)])
     if isinstance(taken, Exception):
         raise taken
-    return [each["code"] for each in taken.answer["errors"]]
+    return [each["code"] for each in taken["errors"]]
 
 
 def vote(signer: Signer, request: TssRequest, decision: str = "approve") -> list[str]:
