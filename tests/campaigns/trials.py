@@ -320,7 +320,8 @@ def _settle() -> None:
             connection.close_pool()
     SyncToAsync.single_thread_executor.shutdown()
     SyncToAsync.single_thread_executor = ThreadPoolExecutor(max_workers=1)
-    threads.WORKERS = threads.Workers()
+    threads.EXECUTOR.shutdown()
+    threads.EXECUTOR = ThreadPoolExecutor(max_workers=16)
     # Else each fork would copy the pages of all objects in its first collection.
     gc.collect()
     gc.freeze()

@@ -2,13 +2,14 @@
 
 import asyncio
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 
 import pytest
-from django.db import connection, transaction
+from django.db import connection
 
 from runtime import threads
-from runtime.threads import Workers, in_thread
+from runtime.threads import in_thread
 
 pytestmark = pytest.mark.django_db(transaction=True)
 postgres = pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite's stays with its thread")
@@ -17,7 +18,7 @@ PATIENCE = 20
 
 @pytest.fixture(autouse=True)
 def two(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(threads, "WORKERS", Workers(2))
+    monkeypatch.setattr(threads, "EXECUTOR", ThreadPoolExecutor(2))
 
 
 def backend() -> int:
@@ -30,19 +31,17 @@ def holds() -> bool:
     return connection.connection is not None
 
 
-def test_more_work_than_threads_is_all_done_and_the_last_one_goes_on() -> None:
+def test_more_work_than_threads_is_all_done() -> None:
     both = threading.Barrier(2, timeout=PATIENCE)
 
     def meet() -> int:
         both.wait()
         return threading.get_ident()
 
-    async def run() -> tuple[set[int], set[int]]:
-        busy = await asyncio.gather(*(in_thread(meet) for _ in range(6)))
-        return set(busy), {await in_thread(threading.get_ident) for _ in range(4)}
+    async def run() -> set[int]:
+        return set(await asyncio.gather(*(in_thread(meet) for _ in range(6))))
 
-    busy, later = asyncio.run(run())
-    assert (len(busy), len(later)) == (2, 1)
+    assert len(asyncio.run(run())) == 2
 
 
 @pytest.mark.parametrize(("raised", "told"), [(KeyError, KeyError), (StopIteration, RuntimeError)])
@@ -70,6 +69,7 @@ def test_work_that_nobody_waits_for_any_more_is_not_begun() -> None:
         await asyncio.sleep(0)
         for each in (busy[0], late):
             each.cancel()
+        await asyncio.wait([late])
         go.set()
         await busy[1]
         await in_thread(lambda: done.append("next"))
@@ -79,32 +79,11 @@ def test_work_that_nobody_waits_for_any_more_is_not_begun() -> None:
 
 
 @postgres
-def test_a_connection_is_kept_while_work_comes_but_not_a_dead_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(threads, "_REST_S", PATIENCE)
-    monkeypatch.setattr(threads, "_TURN_S", PATIENCE)
+def test_the_connection_returns_to_the_pool_and_a_dead_one_is_not_used(monkeypatch) -> None:
+    monkeypatch.setattr(threads, "EXECUTOR", ThreadPoolExecutor(1))
+    backend()  # this thread takes its own connection first
     first = asyncio.run(in_thread(backend))
-    assert asyncio.run(in_thread(holds))
+    assert not asyncio.run(in_thread(holds))
     with connection.cursor() as cursor:
         cursor.execute("SELECT pg_terminate_backend(%s, 10000)", [first])
-    assert asyncio.run(in_thread(backend)) != first
-    asyncio.run(in_thread(lambda: transaction.atomic().__enter__()))
-    assert not asyncio.run(in_thread(holds)), "nor one in a transaction"
-    asyncio.run(in_thread(lambda: connection.close()))
-
-
-@postgres
-@pytest.mark.parametrize("limit", ["_REST_S", "_TURN_S"])
-def test_it_goes_back_after_a_rest_and_after_a_while(limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    for each in ("_REST_S", "_TURN_S"):
-        monkeypatch.setattr(threads, each, 0 if each == limit else 2 * PATIENCE)
-    back, give_back = threading.Event(), threads._give_back
-
-    def noted() -> None:
-        held = holds()
-        give_back()
-        if held and not holds():
-            back.set()
-
-    monkeypatch.setattr(threads, "_give_back", noted)
-    asyncio.run(in_thread(backend))
-    assert back.wait(PATIENCE)
+    assert first not in {asyncio.run(in_thread(backend)) for _ in range(16)}
