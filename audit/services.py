@@ -16,7 +16,7 @@ from audit.chain import GENESIS, Entry, entry_hash, walk
 from audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
 from audit.selectors import entries, entry_of, head, newest_checkpoint, verify
 from runtime.prepared import Prepared, Statement, behind
-from runtime.together import Kind, Writing, insertion, new
+from runtime.together import Kind, Writing, insertion
 from wire.canonical import canonical_bytes
 from wire.checkpoint import MAX_LINKS, SEEN, Checkpoint, Witness
 
@@ -48,8 +48,7 @@ def record(
     Call this last, or inside a block that batches writes, because all other writers of the log wait from here
     until the commit. `act` is the type of the event. `detail` must be JSON without secrets.
     """
-    row = new(
-        AuditRow,
+    row = AuditRow(
         time=time.time_ns() // 1_000_000,
         organisation_id=organisation_id,
         actor=actor[:_MAX_NAME],

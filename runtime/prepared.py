@@ -13,8 +13,12 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from django.core.exceptions import EmptyResultSet
 from django.db import DEFAULT_DB_ALIAS, connection, connections
 from django.db.models import QuerySet, Value
-from django.db.models.base import ModelState
-from django.db.models.query import FlatValuesListIterable, ModelIterable, ValuesListIterable
+from django.db.models.query import (
+    FlatValuesListIterable,
+    ModelIterable,
+    ValuesListIterable,
+    get_related_populators,  # type: ignore[attr-defined]
+)
 
 Row = TypeVar("Row")
 # Between statements that go together.
@@ -241,42 +245,18 @@ def _maker(queryset: "QuerySet[Any, Any]", compiler: Any) -> Callable[[Sequence[
         return lambda row: tuple(row[: compiler.col_count])
     if kind is not ModelIterable:
         raise TypeError("only objects and lists of values are prepared")
-    make, annotated = _object_maker(compiler.klass_info, compiler.select), compiler.annotation_col_map or {}
-
-    def with_annotations(row: Sequence[Any]) -> Any:
-        made = make(row)
-        for name, at in annotated.items():
-            setattr(made, name, row[at])
-        return made
-
-    return with_annotations if annotated else make
-
-
-def _object_maker(info: dict[str, Any], select: Sequence[Any]) -> Callable[[Sequence[Any]], Any]:
-    """What makes an object of its columns, with those selected with it; None for an outer join's empty one.
-
-    As unpickling makes one: `Model.__init__` would set each field by its descriptor.
-    """
-    model, columns = info["model"], info["select_fields"]
-    names = [select[at][0].target.attname for at in columns]
-    key, begin, end = columns[names.index(model._meta.pk.attname)], columns[0], columns[-1] + 1
-    related = [
-        (each["local_setter"], each["remote_setter"], _object_maker(each, select))
-        for each in info.get("related_klass_infos", ())
-    ]
+    info, annotations = compiler.klass_info, compiler.annotation_col_map or {}
+    columns = slice(info["select_fields"][0], info["select_fields"][-1] + 1)
+    names = [each[0].target.attname for each in compiler.select[columns]]
+    related = get_related_populators(info, compiler.select, DEFAULT_DB_ALIAS)
 
     def make(row: Sequence[Any]) -> Any:
-        if row[key] is None:
-            return None
-        made = model.__new__(model)
-        made._state = state = ModelState()
-        state.adding, state.db = False, DEFAULT_DB_ALIAS
-        vars(made).update(zip(names, row[begin:end], strict=True))
-        for give, give_back, make_other in related:
-            give(made, other := make_other(row))
-            if other is not None:
-                give_back(other, made)
-        return made
+        instance = info["model"].from_db(DEFAULT_DB_ALIAS, names, row[columns])
+        for populator in related:
+            populator.populate(row, instance)
+        for name, position in annotations.items():
+            setattr(instance, name, row[position])
+        return instance
 
     return make
 

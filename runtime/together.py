@@ -17,12 +17,10 @@ from django.db.models import (
     TextField,
     UUIDField,
 )
-from django.db.models.base import ModelState
 
 from runtime.prepared import Question, Statement, at_once
 
 T = TypeVar("T")
-M = TypeVar("M", bound=Model)
 # What writing a kind of rows asks of the database, step by step; each time it gets the answers.
 Writing = Generator[Sequence[Question | Statement], list[list[Any]], None]
 # Fields whose values psycopg takes as they are; most are of these, and to ask each takes longer.
@@ -85,32 +83,6 @@ def _run(writings: Sequence[Writing]) -> None:
             own, answers = answers[: len(asked)], answers[len(asked) :]
             with suppress(StopIteration):
                 steps.append((writing, writing.send(own)))
-
-
-def new(model: type[M], **values: Any) -> M:
-    """As `model(**values)` in a fraction of the time; values: as columns hold them, or related objects."""
-    made = model.__new__(model)
-    made._state = state = ModelState()
-    same, drawn, related = _defaults(model)
-    for name in related.keys() & values.keys():
-        other = state.fields_cache[name] = values.pop(name)
-        values[related[name]] = None if other is None else other.pk
-    row = vars(made)
-    row.update(same, **values)
-    for name in drawn.keys() - values.keys():
-        row[name] = drawn[name]()
-    if len(row) != 1 + len(same) + len(drawn):
-        raise TypeError(f"{model.__name__} has no column for one of {', '.join(values)}")
-    return made
-
-
-@lru_cache(maxsize=64)
-def _defaults(model: type[Model]) -> tuple[dict[str, Any], dict[str, Callable[[], Any]], dict[str, str]]:
-    """By column: those that are always the same, and what draws the others; and the columns of relations."""
-    fields = model._meta.concrete_fields
-    drawn = {each.attname: each.default for each in fields if each.has_default() and callable(each.default)}
-    same = {each.attname: each.get_default() for each in fields if each.attname not in drawn}
-    return same, drawn, {each.name: each.attname for each in fields if each.is_relation}
 
 
 def insertion(rows: Sequence[Model], ending: str = "") -> Statement:

@@ -5,7 +5,7 @@ from typing import Any
 
 from runtime import clock, wakeups, workers
 from runtime.prepared import Prepared
-from runtime.together import Kind, Writing, insertion, new
+from runtime.together import Kind, Writing, insertion
 from webhooks.catalogue import ALL
 from webhooks.models import Delivery, EndpointStatus, OutboxEvent, WebhookEndpoint
 
@@ -27,8 +27,8 @@ def emit(
     """
     if type not in ALL:
         raise ValueError(f"{type} is not in webhooks.catalogue")
-    event = new(
-        OutboxEvent, organisation_id=organisation_id, type=type, data=data, resource_version=resource_version
+    event = OutboxEvent(
+        organisation_id=organisation_id, type=type, data=data, resource_version=resource_version
     )
     _EVENTS.add(event)
     wakeups.ring_events(organisation_id, type)

@@ -5,8 +5,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from runtime.prepared import Statement
-from runtime.together import Kind, Writing, new, together
-from vaults.models import ApiKey, Organisation
+from runtime.together import Kind, Writing, together
 
 pytestmark = pytest.mark.embedded
 
@@ -54,25 +53,3 @@ def test_a_block_that_fails_drops_its_rows(db: None) -> None:
     with pytest.raises(KeyError):
         fail()
     assert written == [1]
-
-
-def test_a_new_row_is_as_django_makes_it(db: None) -> None:
-    made, plain = new(Organisation, name="Acme"), Organisation(name="Acme")
-    own = {"_state", "id", "created_at"}
-    assert {name: vars(made)[name] for name in vars(plain).keys() - own} == {
-        name: value for name, value in vars(plain).items() if name not in own
-    }
-    made.save()
-    assert Organisation.objects.get().pk == made.pk != new(Organisation).pk
-    with pytest.raises(TypeError, match="nmae"):
-        new(Organisation, nmae="Acme")
-
-
-def test_a_new_row_has_the_objects_that_it_names(db, django_assert_num_queries):
-    organisation = Organisation.objects.create(name="Acme")
-    with django_assert_num_queries(0):
-        made = new(ApiKey, organisation=organisation, member=None)
-        assert (made.organisation, made.organisation_id) == (organisation, organisation.pk)
-        assert (made.member, made.member_id) == (None, None)
-    assert made.valid_ips == []
-    assert made.valid_ips is not new(ApiKey).valid_ips

@@ -16,7 +16,7 @@ from django.db.models import Q
 from mpc.signing import EARLY
 from runtime import clock
 from runtime.prepared import Prepared, Question, ahead, at_once
-from runtime.together import insertion, new
+from runtime.together import insertion
 from tss import jobs, proofs, services, waking
 from tss.ceremonies import attempts, rounds
 from tss.ceremonies.early import FirstRound, first_round
@@ -208,8 +208,7 @@ def _open(
     context_for = session_context if makes_shares else signing_context
     context = context_for(request, EARLY if early else request.attempt, dealers)
     now = facts.now
-    ceremony = new(
-        Ceremony,
+    ceremony = Ceremony(
         session_id=context.session_id().hex(),
         request=request,
         vault_id=request.vault_id,
@@ -227,8 +226,7 @@ def _open(
     )
     members = {each.node_id: each.index for each in context.participants}
     participants = [
-        new(
-            Participant,
+        Participant(
             ceremony_id=ceremony.pk,
             node_id=node_id,
             index=index,

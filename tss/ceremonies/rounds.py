@@ -10,7 +10,7 @@ from mpc.dealing_messages import ROUND_ACTIVATED
 from mpc.signing import SCHEMES, Delivery
 from runtime import clock
 from runtime.prepared import Prepared, Statement, at_once
-from runtime.together import insertion_if, new
+from runtime.together import insertion_if
 from tss import waking
 from tss.models import Ceremony, CeremonyState, Message, Participant
 from tss.nodes import letters
@@ -126,7 +126,7 @@ def row(ceremony: Ceremony, envelope: Envelope) -> Message:
     """The envelope in its slot."""
     type, round, sender, recipient = envelope.slot
     slot = {"type": type, "round": round, "sender": sender, "recipient": recipient}
-    return new(Message, ceremony_id=ceremony.pk, **slot, envelope=envelope.encode())
+    return Message(ceremony_id=ceremony.pk, **slot, envelope=envelope.encode())
 
 
 def _storing(mailbox: Mailbox, envelope: Envelope) -> Statement:

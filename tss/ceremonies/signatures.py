@@ -8,7 +8,6 @@ from mpc import schemes
 from mpc.signing import SCHEMES, Signature
 from mpc.xpub import path_text
 from runtime.prepared import Prepared, Question
-from runtime.together import new
 from tss import responses
 from tss.ceremonies import rounds
 from tss.documents import intent_of, signing_context_of, source_statement
@@ -41,7 +40,7 @@ def keep(request: TssRequest, signatures: tuple[Signature, ...]) -> None:
         | ({"recovery_id": each.recovery_id, "der": der(each.signature).hex()} if ecdsa else {})
         for each in signatures
     ]
-    add(new(SigningResult, request=request, signatures=rows))
+    add(SigningResult(request=request, signatures=rows))
 
 
 def question(request_id: str) -> Question:

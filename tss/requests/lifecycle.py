@@ -18,7 +18,7 @@ from django.utils import timezone
 
 from runtime import wakeups
 from runtime.prepared import Prepared, Question, Statement, ahead, at_once
-from runtime.together import Kind, Writing, alteration, insertion, new, together
+from runtime.together import Kind, Writing, alteration, insertion, together
 from tss import jobs
 from tss.errors import Stale
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
@@ -352,8 +352,7 @@ def _swapped(swap: _Swap) -> Statement:
 
 def _event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, Any]) -> None:
     _CHANGES.add(
-        new(
-            RequestEvent,
+        RequestEvent(
             request_id=request.pk,
             version=request.version,
             kind=kind,

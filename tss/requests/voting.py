@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 from django.utils import timezone
 
-from runtime.together import new, together
+from runtime.together import together
 from tss import waking, webhook_events
 from tss.ceremonies import opening
 from tss.documents import intent_of
@@ -203,7 +203,7 @@ def _check_open(request: TssRequest, decision: str) -> None:
 
 def _store(request: TssRequest, voter: Voter, ballot: Ballot, earlier: Approval | None) -> None:
     others = [each for each in approvals_of(request) if each is not earlier]
-    row = earlier or new(Approval, request_id=request.pk, node_id=voter.node_id, kind=ballot.kind)
+    row = earlier or Approval(request_id=request.pk, node_id=voter.node_id, kind=ballot.kind)
     row.decision, row.reason, row.signed = ballot.decision, ballot.reason, ballot.signed
     row.early = ballot.early if request.state == State.AWAITING_APPROVAL else ""
     row.received_at = timezone.now()

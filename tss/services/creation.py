@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from django.db import transaction
 
 from runtime.prepared import Statement, ahead
-from runtime.together import insertion, new
+from runtime.together import insertion
 from tss import freezes, waking
 from tss.builders import BUILDERS, Draft, Wish, safety, signing
 from tss.builders.software import SINCE, Asked, newer_in
@@ -219,8 +219,7 @@ def _build(wish: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         encoded = intent.encode()
     except CanonicalError as error:
         raise invalid("description", error.message) from None
-    request = new(
-        TssRequest,
+    request = TssRequest(
         id=intent.request_id,
         organisation_id=wish.vault.organisation_id,
         vault=wish.vault,
@@ -279,8 +278,7 @@ def _electorate(request: TssRequest, wish: Wish, draft: Draft, asked: Asked) -> 
             ErrorCode.FORBIDDEN, "every holder asked belongs to the requester, so nobody else approves"
         )
     return [
-        new(
-            Voter,
+        Voter(
             request_id=request.pk,
             node_id=node_id,
             name=asked.names[node_id],

@@ -20,7 +20,7 @@ from django.utils import timezone
 
 from mpc.encoding import tagged_hash
 from runtime.prepared import Prepared, Question, ahead, behind
-from runtime.together import alteration, insertion, new
+from runtime.together import alteration, insertion
 from vaults.api import denials
 from vaults.api.authentication import Credential
 from vaults.api.errors import Answer, as_service_error, error_answer, where
@@ -146,7 +146,7 @@ def _once(
 @contextmanager
 def _taken(claims: Sequence[_Claim], answer: Answer, asking: Sequence[Question] = ()) -> Iterator[list[int]]:
     """The ids of their rows. Raises _Repeated where somebody has taken one."""
-    rows = [new(SignedRequest, **vars(claim), status=answer.status, body=answer.body) for claim in claims]
+    rows = [SignedRequest(**vars(claim), status=answer.status, body=answer.body) for claim in claims]
     taking = [insertion(rows, "ON CONFLICT DO NOTHING RETURNING id")] if rows else []
     with ahead(*asking, first=taking) as found:
         taken = [row for each in found for (row,) in each]
