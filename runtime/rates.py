@@ -9,11 +9,12 @@ import math
 import threading
 import time
 from dataclasses import dataclass
+from typing import Any
 
 from django.conf import settings
 from redis.exceptions import RedisError
 
-from runtime import redis_calls
+from runtime.redis_client import redis_client
 
 logger = logging.getLogger("quorate.api")
 
@@ -96,4 +97,5 @@ def _wait(name: str, rate: _Rate) -> int:
 
 def _counted(url: str, key: str, rate: _Rate) -> int:
     # By its text: Redis keeps it compiled all the same, and need not have it after a restart.
-    return int(redis_calls.say(url, _SOCKET_TIMEOUT_S, "EVAL", _SCRIPT, 1, key, rate.each, rate.capacity))
+    wait: Any = redis_client(url, _SOCKET_TIMEOUT_S).eval(_SCRIPT, 1, key, rate.each, rate.capacity)
+    return int(wait)

@@ -6,10 +6,11 @@ machines' clocks are compared. Where one process does all, its own memory has th
 
 import contextlib
 import time
-from functools import lru_cache
 
 import redis
 from django.conf import settings
+
+from runtime.redis_client import redis_client
 
 WORKER, BEAT, SWEEP = "worker", "beat", "sweep"
 EVERY_S = 3.0
@@ -32,7 +33,7 @@ def give(part: str) -> None:
     if url := _redis_url():
         # Without Redis nobody is called, and nobody finds a sign either.
         with contextlib.suppress(redis.RedisError):
-            _client(url).set(f"{_PREFIX}{part}", 1, px=int(_KEPT_S * 1000))
+            redis_client(url, _SOCKET_TIMEOUT_S).set(f"{_PREFIX}{part}", 1, px=int(_KEPT_S * 1000))
 
 
 def ages() -> dict[str, float | None]:
@@ -41,7 +42,7 @@ def ages() -> dict[str, float | None]:
     Raises RedisError, also where Redis takes no writes: then it has no new signs, and calls nobody.
     """
     if url := _redis_url():
-        with _client(url).pipeline(transaction=False) as pipeline:
+        with redis_client(url, _SOCKET_TIMEOUT_S).pipeline(transaction=False) as pipeline:
             pipeline.set(f"{_PREFIX}probe", 1, px=1000)
             for part in FRESH_S:
                 pipeline.pttl(f"{_PREFIX}{part}")
@@ -62,10 +63,3 @@ def alive(found: dict[str, float | None] | None = None) -> dict[str, bool]:
 
 def _redis_url() -> str:
     return str(settings.QUORATE["REDIS_URL"]) if settings.QUORATE["WAKEUPS"] == "redis" else ""
-
-
-@lru_cache(maxsize=1)
-def _client(url: str) -> "redis.Redis":
-    return redis.Redis.from_url(
-        url, socket_connect_timeout=_SOCKET_TIMEOUT_S, socket_timeout=_SOCKET_TIMEOUT_S
-    )

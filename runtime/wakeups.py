@@ -25,7 +25,7 @@ from django.conf import settings
 from django.db import transaction
 from redis.exceptions import RedisError
 
-from runtime import redis_calls
+from runtime.redis_client import redis_client
 from runtime.together import Kind, Writing
 
 logger = logging.getLogger(__name__)
@@ -196,9 +196,7 @@ def _ring(rings: Sequence[Ring]) -> None:
     _hub.ring(rings)
     if settings.QUORATE["WAKEUPS"] == "redis":
         try:
-            redis_calls.say(
-                settings.QUORATE["REDIS_URL"], _SOCKET_TIMEOUT_S, "PUBLISH", CHANNEL, _written(rings)
-            )
+            redis_client(settings.QUORATE["REDIS_URL"], _SOCKET_TIMEOUT_S).publish(CHANNEL, _written(rings))
         except RedisError as error:
             logger.warning("wake-up not published, polls find out by themselves: %s", error)
 
