@@ -15,7 +15,7 @@ from nacl.signing import SigningKey
 from audit.chain import GENESIS, Entry, entry_hash, walk
 from audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
 from audit.selectors import entries, entry_of, head, newest_checkpoint, verify
-from runtime.prepared import Prepared, Statement, behind
+from runtime.prepared import Prepared, Statement
 from runtime.together import Kind, Writing, insertion
 from wire.canonical import canonical_bytes
 from wire.checkpoint import MAX_LINKS, SEEN, Checkpoint, Witness
@@ -69,7 +69,7 @@ def _append(rows: list[AuditRow]) -> Writing:
         sequence += 1
         row.sequence, row.previous_hash = sequence, previous_hash
         row.hash = previous_hash = row_hash(row)
-    behind(insertion(rows))
+    yield [insertion(rows)]
 
 
 # Audit rows are written last. A transaction that waits for the chain may hold row locks that other

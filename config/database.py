@@ -21,10 +21,8 @@ def postgres(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
     if not address.path and "service" not in options:
         raise BadSetting(f"{name} must end with the database's name, as ...@host:5432/quorate")
     host, port = options.pop("host", ""), options.pop("port", "")
-    from runtime.connections import Connection
-
     # ASGI threads come and go; a pool keeps their connections.
-    options["pool"] = {"min_size": 1, "max_size": 16, "timeout": 10, "connection_class": Connection}
+    options["pool"] = {"min_size": 1, "max_size": 16, "timeout": 10}
     return {
         "ENGINE": "django.db.backends.postgresql",
         "NAME": address.path,

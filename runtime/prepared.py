@@ -11,7 +11,7 @@ from operator import itemgetter
 from typing import Any, Generic, NamedTuple, TypeVar
 
 from django.core.exceptions import EmptyResultSet
-from django.db import DEFAULT_DB_ALIAS, connection, connections
+from django.db import DEFAULT_DB_ALIAS, connection
 from django.db.models import QuerySet, Value
 from django.db.models.query import (
     FlatValuesListIterable,
@@ -20,23 +20,10 @@ from django.db.models.query import (
     get_related_populators,  # type: ignore[attr-defined]
 )
 
+from runtime.pipeline import Statement as Statement
+from runtime.pipeline import send
+
 Row = TypeVar("Row")
-# Between statements that go together.
-JOINT = ";\n"
-
-
-class Statement(NamedTuple):
-    """SQL by hand."""
-
-    sql: str
-    parameters: Sequence[Any] = ()
-
-
-class Repeated(str):
-    """Statements that are said again and again, with other values; as text for whoever watches Django's."""
-
-    statements: Sequence[Statement]
-
 
 _answers: ContextVar[dict[Hashable, list[Any]] | None] = ContextVar("answers of `ahead`", default=None)
 
@@ -153,44 +140,12 @@ def at_once(*asked: Question | Statement) -> list[list[Any]]:
         for each in asked
     ]
     statements = [each[1] for each in ready if each is not None]
-    answers = iter(_ask(statements) if statements else ())
+    answers = iter(send(statements) if statements else ())
     found: list[list[Any]] = []
     for each in ready:
         rows = next(answers) if each else []
         found.append(each[0].rows(rows) if each and each[0] and rows else rows)
     return found
-
-
-def _ask(statements: Sequence[Statement]) -> list[list[Any]]:
-    """Through Django's wrapper of cursors, which knows of broken transactions, but without making one."""
-    own: Any = connections[DEFAULT_DB_ALIAS]  # `connection` looks for it with each use
-    own.close_if_health_check_failed()
-    if own.connection is None:
-        own.ensure_connection()
-    sql = Repeated(JOINT.join([each.sql for each in statements]))
-    sql.statements = statements
-    if not hasattr(own.connection, "asking"):  # a command's, which is of no pool (config.command_line)
-        with own.cursor() as cursor:
-            cursor.execute(sql, [value for each in statements for value in each.parameters])
-            return [_taken(cursor) for _ in statements]
-    found: list[list[Any]] = own._prepare_cursor(own.connection.asking()).execute(sql)
-    return found
-
-
-def _taken(cursor: Any) -> list[Any]:
-    """The rows of the statement at which it stands; it goes on to the next."""
-    rows: list[Any] = cursor.fetchall() if cursor.description else []
-    cursor.nextset()
-    return rows
-
-
-def behind(statement: Statement) -> None:
-    """Run it with the next message of the transaction, at latest its COMMIT: nobody waits for the result."""
-    own = connections[DEFAULT_DB_ALIAS]
-    if own.in_atomic_block and hasattr(own.connection, "behind"):
-        own.connection.behind(statement)
-    else:
-        at_once(statement)
 
 
 def _run(statement: Statement) -> list[Any]:

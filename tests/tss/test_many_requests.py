@@ -10,7 +10,7 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from audit import rationing
-from runtime.prepared import JOINT
+from runtime.pipeline import SEPARATOR
 from tests.tss.nodes import Site
 from tss import jobs, selectors, tasks
 from tss.models import Ceremony, TssRequest
@@ -66,7 +66,7 @@ def scans(act: Callable[[], object], large: set[str] = LARGE) -> tuple[int, set[
     with CaptureQueriesContext(connection) as captured:
         act()
     read: set[str] = set()
-    for statement in JOINT.join(query["sql"] for query in captured.captured_queries).split(JOINT):
+    for statement in SEPARATOR.join(query["sql"] for query in captured.captured_queries).split(SEPARATOR):
         if statement.startswith(("SELECT", "UPDATE", "DELETE")):
             with connection.cursor() as cursor:
                 cursor.execute(f"EXPLAIN (FORMAT JSON) {statement}")

@@ -19,7 +19,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from mpc.encoding import tagged_hash
-from runtime.prepared import Prepared, Question, ahead, behind
+from runtime.prepared import Prepared, Question, ahead, at_once
 from runtime.together import alteration, insertion
 from vaults.api import denials
 from vaults.api.authentication import Credential
@@ -127,8 +127,7 @@ def _once(
             if earlier is None:
                 answer = act()
                 stored = {"status": answer.status, "body": answer.body}
-                for row in rows:
-                    behind(alteration(SignedRequest, {"id": row}, stored))
+                at_once(*(alteration(SignedRequest, {"id": row}, stored) for row in rows))
         return earlier or answer
     except _Repeated:
         raise

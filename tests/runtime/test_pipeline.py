@@ -1,5 +1,6 @@
-"""Statements whose result nobody waits for belong to their transaction like all others."""
+"""Batches of statements: their transactions, prepared statements, and PgBouncer."""
 
+import os
 import uuid
 
 import psycopg
@@ -7,16 +8,17 @@ import pytest
 from django.db import DataError, IntegrityError, connection
 from django.db.transaction import atomic
 
-from runtime.prepared import Statement, at_once, behind
+from runtime.prepared import Statement, at_once
 from runtime.together import insertion
+from tests.services import provide_pgbouncer
 from vaults.models import Organisation
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
-postgres = pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite has no names")
+postgres = pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite has no pipeline")
 
 
 def add(name: str, key: uuid.UUID | None = None) -> None:
-    behind(insertion([Organisation(pk=key or uuid.uuid4(), name=name)]))
+    at_once(insertion([Organisation(pk=key or uuid.uuid4(), name=name)]))
 
 
 def names() -> list[str]:
@@ -38,7 +40,7 @@ def twice(name: str) -> None:
         add(name, key)
 
 
-def test_they_come_and_go_with_it() -> None:
+def test_statements_belong_to_their_transaction() -> None:
     add("alone")
     assert names() == ["alone"]
     with atomic():
@@ -64,23 +66,25 @@ def known_to_the_server(function: str) -> int:
 
 
 @postgres
-def test_a_statement_that_comes_again_gets_a_name() -> None:
+def test_a_statement_is_prepared_once() -> None:
     connection.connect()
 
     def ask(*words: object) -> list[object]:
-        asked = Statement("SELECT length(%s), 7 %% 4", [words[0]]), Statement("SELECT %s::text", [words[1]])
+        asked = (
+            Statement("SELECT char_length(%s), 7 %% 4", [words[0]]),
+            Statement("SELECT %s::text", [words[1]]),
+        )
         return [rows[0] for rows in at_once(*asked)]
 
-    for count, words in enumerate((("one", 1), ("it's", None), ("three", "%s;\n"), ("", "x"))):
+    for words in (("one", 1), ("it's", None), ("three", "%s;\n"), ("", "x")):
         assert ask(*words) == [(len(words[0]), 3), (None if words[1] is None else str(words[1]),)]
-        assert known_to_the_server("length") == (count > 0)
+        assert known_to_the_server("char_length") == 1
 
 
 @postgres
-def test_a_name_whose_message_failed_is_given_again() -> None:
+def test_a_statement_is_prepared_again_after_its_batch_failed() -> None:
     connection.connect()
     good, bad = Statement("SELECT length(%s)", ["four"]), Statement("SELECT 1 / %s", [0])
-    assert at_once(good) == [[(4,)]]
     for _ in range(3):
         with pytest.raises(DataError):
             at_once(bad, good)
@@ -88,13 +92,23 @@ def test_a_name_whose_message_failed_is_given_again() -> None:
 
 
 @postgres
-def test_behind_a_pooler_nothing_has_a_name(monkeypatch: pytest.MonkeyPatch) -> None:
-    """There the next statement may be another session's."""
-    connection.connect()
-    monkeypatch.setattr(connection.connection, "_is_direct", False)
-    for _ in range(3):
-        assert at_once(Statement("SELECT upper(%s)", ["four"])) == [[("FOUR",)]]
-    assert known_to_the_server("upper") == 0
+def test_nothing_is_prepared_behind_pgbouncer(monkeypatch: pytest.MonkeyPatch) -> None:
+    """In transaction mode the next statement may run in another server session."""
+    connection.close()
+    with provide_pgbouncer(os.environ["DATABASE_URL"]) as pooler, monkeypatch.context() as patch:
+        patch.delitem(connection.settings_dict["OPTIONS"], "pool")
+        patch.setitem(connection.settings_dict, "PORT", pooler.port)
+        try:
+            batch = (
+                Statement("SELECT upper(%s)", ["four"]),
+                Statement("RESET jit"),
+                Statement("SELECT 7 %% 5"),
+            )
+            for _ in range(3):
+                assert at_once(*batch) == [[("FOUR",)], [], [(2,)]]
+            assert known_to_the_server("upper") == 0
+        finally:
+            connection.close()
 
 
 @postgres
@@ -114,7 +128,7 @@ def test_a_connection_without_a_pool_takes_the_same(monkeypatch: pytest.MonkeyPa
     assert names() == ["first"]
 
 
-def test_one_that_fails_undoes_it() -> None:
+def test_a_statement_that_fails_undoes_its_transaction() -> None:
     with pytest.raises(IntegrityError):
         twice("by itself")
     assert names() == []
