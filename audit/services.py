@@ -15,8 +15,7 @@ from nacl.signing import SigningKey
 from audit.chain import GENESIS, Entry, entry_hash, walk
 from audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
 from audit.selectors import entries, entry_of, head, newest_checkpoint, verify
-from runtime.prepared import Prepared, Statement
-from runtime.together import Kind, Writing, insertion
+from quorate.db import CompiledQuery, RawSql, WriteQueue, WriteSteps, insert_sql
 from wire.canonical import canonical_bytes
 from wire.checkpoint import MAX_LINKS, SEEN, Checkpoint, Witness
 
@@ -37,7 +36,7 @@ _MAX_NAME = 120
 _CHAIN_LOCK = int.from_bytes(b"audit")
 _WORDS_KEPT = timedelta(days=1)
 MAX_ALARMS = 100
-_HEAD = Prepared(lambda: AuditRow.objects.order_by("-sequence").values_list("sequence", "hash")[:1])
+_HEAD = CompiledQuery(lambda: AuditRow.objects.order_by("-sequence").values_list("sequence", "hash")[:1])
 
 
 def record(
@@ -59,22 +58,22 @@ def record(
     _ROWS.add(row)
 
 
-def _append(rows: list[AuditRow]) -> Writing:
+def _append(rows: list[AuditRow]) -> WriteSteps:
     """Lock the chain, give each row its sequence number and hashes, and insert the rows."""
     # SQLite needs no lock, because it allows only one writer at a time.
-    queue = [Statement("SELECT pg_advisory_xact_lock(%s)", [_CHAIN_LOCK])]
-    *_, head = yield [*(queue if connection.vendor == "postgresql" else ()), _HEAD.on()]
+    queue = [RawSql("SELECT pg_advisory_xact_lock(%s)", [_CHAIN_LOCK])]
+    *_, head = yield [*(queue if connection.vendor == "postgresql" else ()), _HEAD.bind()]
     sequence, previous_hash = next(iter(head), (0, GENESIS))
     for row in rows:
         sequence += 1
         row.sequence, row.previous_hash = sequence, previous_hash
         row.hash = previous_hash = row_hash(row)
-    yield [insertion(rows)]
+    yield [insert_sql(rows)]
 
 
 # Audit rows are written last. A transaction that waits for the chain may hold row locks that other
 # transactions need before they can append.
-_ROWS = Kind(_append, place=3, atomic=True)
+_ROWS = WriteQueue(_append, order=3, atomic=True)
 
 
 def probe() -> None:

@@ -1,7 +1,11 @@
-"""Django's handler for ASGI, and a shorter way through it.
+"""Django's ASGI handler, with a shorter path for API requests that do not wait for events.
 
-For each call it makes a thread, two tasks and a file, and sends signals in other threads. That took a third
-of the processor time of reading a request, and two thirds of that of a health check.
+For each request Django's handler creates a thread, two tasks and a temporary file, and sends signals in other
+threads. That took a third of the processor time of reading a TSS request, and two thirds of a health check.
+
+The short path sends neither `request_started` nor `request_finished`, so no receiver of these signals sees
+such a request. Django does not close its database connection either; `runtime.threads` does. The path calls
+undocumented methods of ASGIHandler, so requirements/run.in pins Django's minor version.
 """
 
 from io import BytesIO
@@ -16,7 +20,7 @@ from config.layers.programs import share_threads
 
 class Handler(ASGIHandler):
     async def at_once(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer a call of a program that is not to wait for news: it is not stopped when the caller goes."""
+        """Respond to an API request on the short path. A client's disconnect does not cancel the view."""
         message = await receive()  # all of it, by BodyCap
         if message["type"] != "http.request":
             return

@@ -14,8 +14,6 @@ from django.db.models import DateTimeField, Func, Value
 from django.db.models.functions import Now
 from django.utils import timezone
 
-from runtime.prepared import Statement, at_once
-
 logger = logging.getLogger(__name__)
 
 # Time servers correct small errors all the time. A slow answer says little about the moment.
@@ -23,7 +21,6 @@ TOLERATED_S = 5.0
 _SLOW_S = 1.0
 _REPEAT_S = 600.0
 
-_NOW = Statement("SELECT clock_timestamp()")
 
 _lock = threading.Lock()
 # The last look: the shared time, and this process's monotonic clock; the time after the last jump; and when
@@ -61,13 +58,20 @@ def look() -> tuple[datetime, float]:
     """Now, and how many seconds this machine's clock is ahead of it."""
     began = time.monotonic()
     own = timezone.now()
-    found = at_once(_NOW)[0][0][0] if connection.vendor == "postgresql" else own
+    found = _database_time() if connection.vendor == "postgresql" else own
     ended = time.monotonic()
     if ended - began > _SLOW_S:
         return found, 0.0
     ahead = (own - found).total_seconds()
     _compare(found, ended, ahead)
     return found, ahead
+
+
+def _database_time() -> datetime:
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT clock_timestamp()")
+        found: datetime = cursor.fetchone()[0]
+    return found
 
 
 def jumped(since: datetime) -> bool:

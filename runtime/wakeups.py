@@ -25,8 +25,8 @@ from django.conf import settings
 from django.db import transaction
 from redis.exceptions import RedisError
 
+from quorate.db import WriteQueue, WriteSteps
 from runtime.redis_client import redis_client
-from runtime.together import Kind, Writing
 
 logger = logging.getLogger(__name__)
 
@@ -167,14 +167,14 @@ def send(letters: Mapping[str, str]) -> None:
         _RINGS.add([(key, text if len(text) <= _MAX_LETTER else "") for key, text in letters.items()])
 
 
-def _at_commit(rings: list[Sequence[Ring]]) -> Writing:
+def _at_commit(rings: list[Sequence[Ring]]) -> WriteSteps:
     """One message for all that a transaction rings."""
     chosen = tuple(dict.fromkeys(chain.from_iterable(rings)))
     transaction.on_commit(lambda: _ring(chosen), robust=True)
     yield []
 
 
-_RINGS = Kind(_at_commit, place=4)
+_RINGS = WriteQueue(_at_commit, order=4)
 
 
 def ring_everybody() -> None:

@@ -7,18 +7,18 @@ from typing import Any
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss.models import Freeze, ShareSet
 from tss.proofs import path_of, to_base64
 from vaults.errors import wrong_state
 from vaults.models import Group, Node, Vault
 from webhooks import outbox
 
-_OF_VAULT = Prepared(
+_OF_VAULT = CompiledQuery(
     lambda vault: Freeze.objects.filter(vault=vault, lifted_at=None).select_related("node").order_by("time")
 )
 # Asked with every call of a node.
-_STANDING = Prepared(
+_STANDING = CompiledQuery(
     lambda node: Freeze.objects.filter(lifted_at=None, vault__groups__holders__node=node).distinct()
 )
 
@@ -36,9 +36,9 @@ def holders(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":
     return Node.objects.filter(holders__group__in=groups).distinct()
 
 
-def of_vault(vault_id: uuid.UUID) -> Question:
-    """What `standing` asks."""
-    return _OF_VAULT.on(vault=vault_id)
+def of_vault(vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `standing` runs, for `preload`."""
+    return _OF_VAULT.bind(vault=vault_id)
 
 
 def standing(vault_id: uuid.UUID) -> Freeze | None:
@@ -54,9 +54,9 @@ def check_not_frozen(vault: Vault) -> None:
         )
 
 
-def question(node: Node) -> Question:
-    """What `news` asks."""
-    return _STANDING.on(node=node.pk)
+def query(node: Node) -> BoundQuery:
+    """Return the query that `news` runs, for `preload`."""
+    return _STANDING.bind(node=node.pk)
 
 
 def news(node: Node) -> list[dict[str, Any]]:

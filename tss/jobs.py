@@ -12,12 +12,11 @@ from enum import StrEnum
 from typing import Any
 
 from django.conf import settings
-from django.db import connection, transaction
+from django.db import transaction
 from django.db.models import F, Q, QuerySet, Value
 from django.db.models.functions import Coalesce, Least
 
 from runtime import clock, workers
-from runtime.prepared import Statement, at_once
 from tss.models import Ceremony, CeremonyState, State, TssRequest
 
 DO_JOB = "tss.tasks.do_job"
@@ -29,18 +28,6 @@ class JobKind(StrEnum):
 
     START_CEREMONY = "start_ceremony"
     DRIVE_CEREMONY = "drive_ceremony"
-
-
-# By hand, as each KeyGen waits for two of them.
-_CLAIMS = {
-    JobKind.START_CEREMONY: "UPDATE tss_tssrequest SET look_at = %s WHERE id = %s AND state = 'Approved'",
-    JobKind.DRIVE_CEREMONY: (
-        "UPDATE tss_ceremony SET look_at = %s, looks = looks + 1"
-        " WHERE session_id = %s AND state IN ('open', 'stalled')"
-    ),
-}
-# A turn that the database forgets in a crash is taken again.
-_NO_WAIT_FOR_DISK = Statement("SELECT set_config('synchronous_commit', 'off', true)")
 
 
 def ring(kind: JobKind, reference: str) -> None:
@@ -112,11 +99,13 @@ class Turn:
 def claim(kind: JobKind, reference: str) -> Turn | None:
     """Take the row, unless its `look_at` is still to come: a step that is early only says when to look."""
     until = clock.now() + timedelta(seconds=settings.QUORATE["JOB_LEASE_S"])
-    now, moment = clock.in_sql()
-    sql = f"{_CLAIMS[kind]} AND (look_at IS NULL OR look_at <= {now}) RETURNING 1"
-    claiming = Statement(sql, [connection.ops.adapt_datetimefield_value(until), reference, *moment])
-    unhurried = [_NO_WAIT_FOR_DISK] if connection.vendor == "postgresql" else []
-    return Turn(kind, reference, until) if at_once(*unhurried, claiming)[-1] else None
+    free = Q(look_at=None) | Q(look_at__lte=clock.stamp())
+    if kind is JobKind.START_CEREMONY:
+        claimed = _open(kind).filter(free, pk=reference).update(look_at=until)
+    else:
+        listening = Ceremony.objects.filter(state__in=(CeremonyState.OPEN, CeremonyState.STALLED))
+        claimed = listening.filter(free, pk=reference).update(look_at=until, looks=F("looks") + 1)
+    return Turn(kind, reference, until) if claimed else None
 
 
 def _open(kind: JobKind) -> QuerySet[Any]:

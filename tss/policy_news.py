@@ -2,14 +2,14 @@
 
 import uuid
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss import waking
 from tss.models import PolicyStatement
 from vaults.models import Holder, Node
 
 # Asked with every sync call. A node that has more news hears of the rest when it has fetched these.
 _MAX_ANNOUNCED = 64
-_ANNOUNCED = Prepared(
+_ANNOUNCED = CompiledQuery(
     lambda node: PolicyStatement.objects.filter(node=node, has_news=True).values_list("vault", flat=True)[
         :_MAX_ANNOUNCED
     ]
@@ -30,6 +30,6 @@ def mark(vault_id: uuid.UUID) -> None:
     PolicyStatement.objects.filter(vault=vault_id).update(has_news=True)
 
 
-def question(node: Node) -> Question:
+def query(node: Node) -> BoundQuery:
     """Return the query for the ids of the vaults that have news for the node."""
-    return _ANNOUNCED.on(node=node.pk)
+    return _ANNOUNCED.bind(node=node.pk)

@@ -12,7 +12,7 @@ from typing import Any
 
 from django.db.models import prefetch_related_objects
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss.documents import intent_of
 from tss.errors import ItemRefused
 from tss.models import RequestType, ShareSet, State, TssRequest
@@ -20,7 +20,7 @@ from tss.requests.approvals import approvals_of
 from wire.intent import Intent
 
 _DECREES = (RequestType.POLICY_CHANGE, RequestType.ROLE_CHANGE, RequestType.RECOVERY)
-_SUCCEEDED = Prepared(
+_SUCCEEDED = CompiledQuery(
     lambda vault, since: TssRequest.objects.filter(
         vault=vault, type__in=_DECREES, state=State.SUCCEEDED, updated_at__gte=since
     )
@@ -53,9 +53,9 @@ class Proved:
 NOTHING = Proved()
 
 
-def question(request: TssRequest, proved: Proved) -> Question:
-    """What `documents` asks about any request that has a source."""
-    return _SUCCEEDED.on(vault=request.vault_id, since=proved.decrees_until)
+def query(request: TssRequest, proved: Proved) -> BoundQuery:
+    """Return the query that `documents` runs for every request that has a source group."""
+    return _SUCCEEDED.bind(vault=request.vault_id, since=proved.decrees_until)
 
 
 def documents(request: TssRequest, proved: Proved = NOTHING) -> dict[str, Any]:

@@ -6,14 +6,14 @@ from django.db import connection
 from django.db.models import BooleanField, Func, QuerySet, Value
 from django.db.models.functions import StrIndex, Upper
 
-from runtime.prepared import Prepared, Question, ahead
+from quorate.db import BoundQuery, CompiledQuery, preload
 from tss.models import COMPATIBLE_TYPES, ShareSet, TssRequest
 from tss.requests import approvals
 from vaults import counts
 from vaults.errors import not_found
 from vaults.models import Node, Organisation, Vault
 
-_ONE = Prepared(
+_ONE = CompiledQuery(
     lambda organisation, request: TssRequest.objects.filter(organisation=organisation, pk=request)
 )
 
@@ -29,15 +29,15 @@ def requests(organisation: Organisation) -> "QuerySet[TssRequest]":
     return rows.prefetch_related("approvals", "voters")
 
 
-def questions(organisation: Organisation, request_id: str) -> list[Question]:
-    """What `get_request` asks."""
-    return [_ONE.on(organisation=organisation.pk, request=request_id), approvals.question([request_id])]
+def queries(organisation: Organisation, request_id: str) -> list[BoundQuery]:
+    """Return the queries that `get_request` runs, for `preload`."""
+    return [_ONE.bind(organisation=organisation.pk, request=request_id), approvals.query([request_id])]
 
 
 def get_request(*, organisation: Organisation, request_id: str) -> TssRequest:
     """One request of any type. Raises ServiceError 2028."""
-    asked = questions(organisation, request_id)
-    with ahead(*asked):
+    asked = queries(organisation, request_id)
+    with preload(*asked):
         found, decided = (each() for each in asked)
     if not found:
         raise not_found("TSS request")

@@ -3,7 +3,6 @@
 Each belongs in the transaction of its change, before the audit row. Thin: ids, states and public keys.
 """
 
-from runtime.prepared import Prepared
 from tss.models import Approval, Decision, SetStatement, ShareSet, TssRequest
 from vaults.models import Group
 from webhooks import outbox
@@ -13,7 +12,6 @@ _DECIDED = {
     Decision.REJECT: "quorate.approval.rejected",
     Decision.WITHDRAW: "quorate.approval.withdrawn",
 }
-_GROUP = Prepared(lambda group: Group.objects.select_related("vault").filter(pk=group))
 
 
 def decided(request: TssRequest, approval: Approval) -> None:
@@ -61,7 +59,7 @@ def set_stated(statement: SetStatement) -> None:
 
 def group_updated(group: Group) -> None:
     """A group has other shares, another role, or was superseded."""
-    [group] = _GROUP(group=group.pk)
+    group = Group.objects.select_related("vault").get(pk=group.pk)
     outbox.emit(
         organisation_id=str(group.vault.organisation_id),
         type="quorate.group.updated",

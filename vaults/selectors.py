@@ -10,13 +10,13 @@ from typing import TypeVar
 
 from django.db.models import Model, Prefetch, Q, QuerySet, Sum
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from vaults import counts
 from vaults.errors import not_found
 from vaults.models import Group, GroupStatus, Holder, Node, NodeKind, Organisation, Project, Vault
 
 M = TypeVar("M", bound=Model)
-_VAULT = Prepared(lambda organisation, vault: Vault.objects.filter(organisation=organisation, pk=vault))
+_VAULT = CompiledQuery(lambda organisation, vault: Vault.objects.filter(organisation=organisation, pk=vault))
 
 
 def parse_id(text: str) -> uuid.UUID | None:
@@ -55,10 +55,10 @@ def vaults(
     return rows if project is None else rows.filter(project=project)
 
 
-def vault_questions(organisation: Organisation, vault_id: str) -> list[Question]:
-    """What `get_vault` asks."""
+def vault_queries(organisation: Organisation, vault_id: str) -> list[BoundQuery]:
+    """Return the queries that `get_vault` runs, for `preload`."""
     key = parse_id(vault_id)
-    return [_VAULT.on(organisation=organisation.pk, vault=key)] if key else []
+    return [_VAULT.bind(organisation=organisation.pk, vault=key)] if key else []
 
 
 def get_vault(*, organisation: Organisation, vault_id: str) -> Vault:

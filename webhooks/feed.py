@@ -16,23 +16,18 @@ SQLite has one writer at a time, which draws its numbers after taking the lock, 
 always final.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from dataclasses import dataclass
-from functools import lru_cache
-from typing import Any
-from uuid import UUID
 
 from django.db import connection
-from django.db.models import Q, QuerySet
+from django.db.models import Q
 
-from runtime.prepared import Prepared, Question, Statement, at_once
 from webhooks.catalogue import ALL
 from webhooks.models import OutboxEvent
 
 # One read scans at most this many sequence numbers across all organisations, so its cost does not grow with
 # the table.
 _WINDOW = 5000
-_NEWEST = Prepared(lambda: OutboxEvent.objects.order_by("-sequence").values_list("sequence", flat=True)[:1])
 _WRITERS = """
 SELECT virtualtransaction FROM pg_locks
 WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted AND pid <> pg_backend_pid()
@@ -48,23 +43,10 @@ class Horizon:
         self.final = 0
         self._pending: tuple[int, frozenset[str]] | None = None
 
-    @staticmethod
-    def asked() -> list[Question | Statement]:
-        """Return the queries that `advance` needs.
-
-        Their order matters: the open writers must be read after the newest sequence number.
-        """
-        writers = [Statement(_WRITERS, [OutboxEvent._meta.db_table])]
-        return [_NEWEST.on(), *(writers if connection.vendor == "postgresql" else ())]
-
-    def advance(self, results: Sequence[Sequence[Any]] = ()) -> int:
-        """Update and return the highest final sequence number, which never decreases.
-
-        Pass `results` if the caller has already run the queries of `asked`. Otherwise this method runs them.
-        """
-        highest, *locks = results or at_once(*self.asked())
-        newest = next(iter(highest), 0)
-        writers = frozenset(row[0] for rows in locks for row in rows)
+    def advance(self) -> int:
+        """Read the outbox's state again and return the final sequence number, which never decreases."""
+        # The order matters: the writers are looked up after the newest number was read.
+        newest, writers = newest_sequence(), _writers()
         if self._pending is not None and not self._pending[1] & writers:
             self.final, self._pending = self._pending[0], None
         if newest > self.final:
@@ -90,13 +72,7 @@ class Batch:
 
 def newest_sequence() -> int:
     """Return the highest visible sequence number, or 0 if the outbox is empty."""
-    return next(iter(_NEWEST()), 0)
-
-
-def question(*, organisation_id: str, after: int, types: Collection[str], limit: int) -> Question:
-    """Return the query that `read` runs. It must not run before the horizon has been read."""
-    query = _events_of(tuple(types), limit)
-    return query.on(organisation=UUID(organisation_id), after=after, end=after + _WINDOW)
+    return OutboxEvent.objects.order_by("-sequence").values_list("sequence", flat=True).first() or 0
 
 
 def read(*, organisation_id: str, after: int, until: int, types: Collection[str], limit: int) -> Batch:
@@ -105,7 +81,13 @@ def read(*, organisation_id: str, after: int, until: int, types: Collection[str]
     `until` must be a final sequence number. `types` contains event types or patterns like "family.*". If it
     is empty, all types match.
     """
-    candidates = question(organisation_id=organisation_id, after=after, types=types, limit=limit)()
+    wanted = Q()
+    for type in types:
+        wanted |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
+    rows = OutboxEvent.objects.filter(wanted, organisation_id=organisation_id)
+    candidates = list(
+        rows.filter(sequence__gt=after, sequence__lte=after + _WINDOW).order_by("sequence")[:limit]
+    )
     events = [each for each in candidates if each.sequence <= until]
     reached = events[-1].sequence if len(events) == limit else max(min(until, after + _WINDOW), after)
     return Batch(events, reached, held=len(events) < len(candidates))
@@ -117,15 +99,10 @@ def named(types: Collection[str]) -> list[str]:
     return [each for each in ALL if not types or each in types or each.startswith(families)]
 
 
-@lru_cache(maxsize=64)
-def _events_of(types: tuple[str, ...], limit: int) -> Prepared[OutboxEvent]:
-    """Return the cached compiled query for an organisation's events of the given types."""
-    type_filter = Q()
-    for type in types:
-        type_filter |= Q(type__startswith=type[:-1]) if type.endswith(".*") else Q(type=type)
-
-    def ask(organisation: Any, after: Any, end: Any) -> "QuerySet[OutboxEvent]":
-        rows = OutboxEvent.objects.filter(type_filter, organisation_id=organisation)
-        return rows.filter(sequence__gt=after, sequence__lte=end).order_by("sequence")[:limit]
-
-    return Prepared(ask)
+def _writers() -> frozenset[str]:
+    """Return the ids of the other transactions that may still commit an event."""
+    if connection.vendor != "postgresql":
+        return frozenset()
+    with connection.cursor() as cursor:
+        cursor.execute(_WRITERS, [OutboxEvent._meta.db_table])
+        return frozenset(row[0] for row in cursor.fetchall())

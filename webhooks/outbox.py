@@ -3,14 +3,13 @@
 from collections.abc import Iterable
 from typing import Any
 
+from quorate.db import CompiledQuery, WriteQueue, WriteSteps, insert_sql
 from runtime import clock, wakeups, workers
-from runtime.prepared import Prepared
-from runtime.together import Kind, Writing, insertion
 from webhooks.catalogue import ALL
 from webhooks.models import Delivery, EndpointStatus, OutboxEvent, WebhookEndpoint
 
 DELIVER = "webhooks.tasks.deliver"
-_ACTIVE = Prepared(
+_ACTIVE = CompiledQuery(
     lambda organisation: WebhookEndpoint.objects.filter(
         organisation_id=organisation, status=EndpointStatus.ACTIVE
     )
@@ -35,11 +34,11 @@ def emit(
     return event
 
 
-def _write(events: list[OutboxEvent]) -> Writing:
+def _write(events: list[OutboxEvent]) -> WriteSteps:
     """Insert the events, and create their deliveries for the active endpoints that subscribe to them."""
     organisations = list(dict.fromkeys(str(event.organisation_id) for event in events))
-    active = (_ACTIVE.on(organisation=each) for each in organisations)
-    inserted, *endpoint_lists = yield [insertion(events, "RETURNING sequence"), *active]
+    active = (_ACTIVE.bind(organisation=each) for each in organisations)
+    inserted, *endpoint_lists = yield [insert_sql(events, "RETURNING sequence"), *active]
     endpoints = dict(zip(organisations, endpoint_lists, strict=True))
     for event, (sequence,) in zip(events, inserted, strict=True):
         event.sequence = sequence
@@ -47,7 +46,7 @@ def _write(events: list[OutboxEvent]) -> Writing:
         address(event, [each for each in interested if event.type in each.subscribed_events])
 
 
-_EVENTS = Kind(_write, place=2, atomic=True)
+_EVENTS = WriteQueue(_write, order=2, atomic=True)
 
 
 def address(event: OutboxEvent, endpoints: Iterable[WebhookEndpoint]) -> None:

@@ -1,4 +1,4 @@
-"""Content-Security-Policy on every page: nothing inline, nothing from elsewhere, no frames (CONTRACT.md)."""
+"""Middleware that sets the Content-Security-Policy: no inline code, no other origins and no frames."""
 
 from collections.abc import Awaitable, Callable
 from typing import Any

@@ -29,7 +29,9 @@ INSTALLED_APPS = [
     "rpc",
 ]
 
-# Only what the async node views tolerate: every entry is async-capable, so long polls hold no thread.
+# Every entry must be async-capable, so that long polls hold no thread.
+# WARNING: `answer_programs` calls the views of the API, the nodes, the relay and the health checks itself.
+# The entries below it never see these requests: put middleware that must see them above it.
 MIDDLEWARE = [
     "config.layers.csp.content_security_policy",
     "config.layers.programs.answer_programs",
@@ -205,9 +207,9 @@ QUORATE: dict[str, Any] = {
     "SITE_URL": "http://localhost:8700",
     "LETTERS": True,
     "REMIND_BEFORE_S": 4 * 3600,
-    # Nodes older than that take part in no new request.
     # How holders call their node's program; those of a demo have what this machine has.
     "SIGNER_COMMAND": product.command("signer"),
+    # Nodes with an older version take part in no new request.
     "MIN_SOFTWARE": "0.1.0",
     # "memory" wakes long polls inside one process, "redis" across processes.
     "WAKEUPS": "memory",

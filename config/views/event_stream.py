@@ -10,7 +10,6 @@ import re
 import time
 import weakref
 from collections.abc import AsyncIterator
-from typing import Any
 
 from django.conf import settings
 from django.core.handlers.asgi import ASGIRequest
@@ -19,7 +18,6 @@ from django.http.response import HttpResponseBase
 
 from config.layers.response_signing import key_known_to
 from runtime import stopping, wakeups
-from runtime.prepared import ahead
 from runtime.threads import in_thread
 from vaults.api import authentication, denials, rate_limit
 from vaults.api.async_view import AsyncView
@@ -105,19 +103,16 @@ class Reader:
 
         check: also where there are none.
         """
-        wanted: dict[str, Any] = {
-            "organisation_id": self.organisation_id,
-            "after": self._position,
-            "types": self._types,
-            "limit": _BATCH,
-        }
-        # The key last: what happened once it was revoked is not told.
-        with ahead(
-            feed.question(**wanted), authentication.question(self.api_key), first=self._horizon.asked()
-        ) as seen:
-            batch = feed.read(**wanted, until=self._horizon.advance(seen))
-            if (batch.events or check) and not self._still_allowed():
-                return None
+        batch = feed.read(
+            organisation_id=self.organisation_id,
+            after=self._position,
+            until=self._horizon.advance(),
+            types=self._types,
+            limit=_BATCH,
+        )
+        # The key is checked last, so that no event from after its revocation is sent.
+        if (batch.events or check) and not self._still_allowed():
+            return None
         self._position, self.held = batch.reached, batch.held
         return [self._shown(event) for event in batch.events]
 

@@ -213,20 +213,6 @@ def test_broker_is_rung_after_the_commit_only(
     assert sent == [(START, ceremony.request_id), (DRIVE, ceremony.pk)]
 
 
-@pytest.mark.django_db(transaction=True)
-def test_only_a_turn_does_not_wait_for_the_disk(site: Site) -> None:
-    if connection.vendor != "postgresql":
-        pytest.skip("a setting of Postgres")
-    request = site.approved()
-    with connection.cursor() as cursor:
-        cursor.execute("SET synchronous_commit = local")
-        turn_of(START, request.id)
-        cursor.execute("SHOW synchronous_commit")
-        found = cursor.fetchone()
-        cursor.execute("RESET synchronous_commit")
-    assert found == ("local",)
-
-
 def test_a_sign_that_goes_well_needs_no_worker(
     keyed: Site, sent: list[tuple[str, str]], django_capture_on_commit_callbacks: Any
 ) -> None:

@@ -8,7 +8,7 @@ from django.db.transaction import atomic
 from django.test.utils import CaptureQueriesContext
 
 from audit.models import AuditRow
-from runtime.together import together
+from quorate.db import batched_writes
 from tests.tss.nodes import SYSTEM, Site, fresh
 from tss import jobs
 from tss.errors import Stale
@@ -130,7 +130,7 @@ def test_leaving_approved_ends_its_job(site: Site) -> None:
 
 def test_what_follows_in_a_transaction_reads_what_has_changed(site: Site) -> None:
     request = site.request()
-    with atomic(), together():
+    with atomic(), batched_writes():
         transition(request=request, to=State.APPROVED, actor=SYSTEM)
         assert (fresh(request).state, request.events.last().state) == ("Approved", "Approved")
         assert jobs.due() == [(JobKind.START_CEREMONY, request.id)]
@@ -140,7 +140,7 @@ def test_a_request_is_held_for_no_longer_than_its_step(site: Site) -> None:
     """What a step changes may wait for its end; what comes after it is read at once."""
     request = site.request()
     with_all([request], list)
-    with atomic(), together():
+    with atomic(), batched_writes():
         transition(request=fresh(request), to=State.CANCELLED, actor=SYSTEM)
         assert fresh(request).state == "Cancelled"
 
@@ -149,9 +149,9 @@ def test_audit_rows_of_several_requests_come_after_all_their_rows(site: Site) ->
     """Whoever waits for a place in the audit chain may hold one of the rows."""
     first, second = site.request(), site.request(site.new_group())
     audited = AuditRow.objects.count()
-    with together():
+    with batched_writes():
         transition(request=first, to=State.CANCELLED, actor=SYSTEM)
-        with together():
+        with batched_writes():
             transition(request=second, to=State.CANCELLED, actor=SYSTEM)
         assert AuditRow.objects.count() == audited
     subjects = list(AuditRow.objects.order_by("sequence").values_list("subject", flat=True))[audited:]
@@ -163,7 +163,7 @@ def test_audit_rows_of_a_block_that_failed_are_not_written(site: Site) -> None:
     audited = AuditRow.objects.count()
 
     def fail() -> None:
-        with together():
+        with batched_writes():
             transition(request=request, to=State.CANCELLED, actor=SYSTEM)
             raise Stale
 

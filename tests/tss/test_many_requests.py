@@ -10,7 +10,7 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from audit import rationing
-from runtime.pipeline import SEPARATOR
+from quorate.db.pipeline import SEPARATOR
 from tests.tss.nodes import Site
 from tss import jobs, selectors, tasks
 from tss.models import Ceremony, TssRequest

@@ -264,7 +264,7 @@ def test_t10_without_its_audit_row_a_vote_does_not_happen(
     def down(*args: object, **kwargs: object) -> None:
         raise OSError("the log's disk is full")
 
-    monkeypatch.setattr("audit.services.insertion", down)
+    monkeypatch.setattr("audit.services.insert_sql", down)
     with pytest.raises(OSError, match="disk is full"):
         alice.touch(request)
     assert fresh(request).version == version

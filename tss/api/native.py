@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Annotated, cast
 
-from runtime.prepared import Question, ahead
+from quorate.db import BoundQuery, preload
 from tss import responses, selectors, services
 from tss.api import filters
 from tss.api.schemas import LIST_PARAMETERS
@@ -23,7 +23,7 @@ from vaults.api.operations import UUID, Operation, Parameter, ref
 from vaults.api.pagination import page_without_total
 from vaults.api.views import require_vault
 from vaults.errors import as_api_errors
-from vaults.selectors import get_vault, vault_questions
+from vaults.selectors import get_vault, vault_queries
 from vaults.services import HolderChoice
 from wire import lasting
 from wire.asked_batch import read_batch
@@ -49,8 +49,8 @@ class _ReshareHolder(Record):
 
 
 class VaultRequestListView(ApiView):
-    def asked_first(self, call: Call, **ids: str) -> Sequence[Question]:
-        return vault_questions(call.organisation, ids["vault_id"])
+    def asked_first(self, call: Call, **ids: str) -> Sequence[BoundQuery]:
+        return vault_queries(call.organisation, ids["vault_id"])
 
     @Operation(_READ_SCOPE, "List a vault's requests", "Requests", LIST_PARAMETERS)
     def answer_get(self, call: Call, **ids: str) -> responses.RequestPage:
@@ -131,15 +131,15 @@ class RequestDetailView(ApiView):
     def answer_get(self, call: Call, **ids: str) -> responses.TSSRequest:
         request_id = ids["tss_request_id"]
         call.listen(end_key(request_id))
-        with ahead(*_questions(call, request_id)):
+        with preload(*_queries(call, request_id)):
             result, ended = _load_request(call, request_id)
         if not ended:
             _wait(call, request_id)
         return result
 
 
-def _questions(call: Call, request_id: str) -> list[Question]:
-    return [*selectors.questions(call.organisation, request_id), signatures.question(request_id)]
+def _queries(call: Call, request_id: str) -> list[BoundQuery]:
+    return [*selectors.queries(call.organisation, request_id), signatures.query(request_id)]
 
 
 def _load_request(call: Call, request_id: str) -> tuple[responses.TSSRequest, bool]:
@@ -155,7 +155,7 @@ def _load_request(call: Call, request_id: str) -> tuple[responses.TSSRequest, bo
 
 
 def _wait(call: Call, request_id: str) -> None:
-    call.wait(_READ_SCOPE, lambda: _load_request(call, request_id), _questions(call, request_id))
+    call.wait(_READ_SCOPE, lambda: _load_request(call, request_id), _queries(call, request_id))
 
 
 def _serialize_with_notes(request: TssRequest) -> responses.TSSRequest:

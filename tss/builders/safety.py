@@ -7,7 +7,7 @@ from typing import Any
 
 from django.db.models import Count, F, Q, QuerySet
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss.builders.wish import Wish
 from tss.documents import manifest_of
 from tss.models import ShareSet
@@ -28,12 +28,12 @@ def _not_erased(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
     return sets.filter(erased__lt=F("ceremony__participants")).values_list("manifest", "erased")
 
 
-_OF_USE = Prepared(_not_erased)
+_OF_USE = CompiledQuery(_not_erased)
 
 
-def question(vault_id: uuid.UUID) -> Question:
-    """What `operators_needed` asks."""
-    return _OF_USE.on(vault=vault_id)
+def query(vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `operators_needed` runs, for `preload`."""
+    return _OF_USE.bind(vault=vault_id)
 
 
 def operators_needed(vault: Vault, manifest: Manifest, known: Mapping[str, Node]) -> int:
@@ -44,7 +44,7 @@ def operators_needed(vault: Vault, manifest: Manifest, known: Mapping[str, Node]
     """
     rosters = [
         roster
-        for text, gone in question(vault.pk)()
+        for text, gone in query(vault.pk)()
         if (roster := manifest_of(text)).participants - gone >= roster.threshold
     ]
     rosters.append(manifest)

@@ -4,10 +4,10 @@ import uuid
 
 from mpc.errors import InvalidParameters
 from mpc.schemes import check_item
-from runtime.prepared import Prepared, Question, ahead
+from quorate.db import BoundQuery, CompiledQuery, preload
 from tss.builders.draft import Draft, HeldSet
 from tss.builders.rosters import seats_of
-from tss.builders.sources import chosen, expected_keys, held_by, questions
+from tss.builders.sources import chosen, expected_keys, held_by, queries
 from tss.builders.wish import Wish
 from tss.documents import certificate_in
 from vaults.errors import as_api_errors, invalid, missing, wrong_state
@@ -17,7 +17,7 @@ from wire.batch import Batch
 from wire.payloads import read
 from wire.session import items_of
 
-_SIGNING = Prepared(
+_SIGNING = CompiledQuery(
     lambda vault: Group.objects.filter(
         vault=vault,
         status=GroupStatus.VALID,
@@ -30,10 +30,10 @@ _likely: dict[uuid.UUID, uuid.UUID] = {}
 _MAX_LIKELY = 4096
 
 
-def first_questions(vault_id: uuid.UUID) -> tuple[Question, ...]:
-    """What `sign` is going to ask, as far as that is known before."""
+def first_queries(vault_id: uuid.UUID) -> tuple[BoundQuery, ...]:
+    """Return the queries that `sign` will probably run, for `preload`."""
     likely = _likely.get(vault_id)
-    return _SIGNING.on(vault=vault_id), *(questions(likely) if likely else ())
+    return _SIGNING.bind(vault=vault_id), *(queries(likely) if likely else ())
 
 
 def sign(wish: Wish) -> Draft:
@@ -46,7 +46,7 @@ def sign(wish: Wish) -> Draft:
     if len(_likely) >= _MAX_LIKELY:
         _likely.clear()
     _likely[wish.vault.pk] = group.pk
-    with ahead(*questions(group.pk)):
+    with preload(*queries(group.pk)):
         return _draft(wish, wish.batch, group)
 
 

@@ -3,7 +3,7 @@
 import uuid
 from collections.abc import Sequence
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss.builders.draft import HeldSet, Source
 from tss.builders.software import SINCE, decoding_for
 from tss.builders.wish import Wish
@@ -17,15 +17,15 @@ from wire.electorate import of_source
 from wire.intent import ExpectedKey
 from wire.payloads import Reading
 
-_ACTIVE = Prepared(lambda group: ShareSet.objects.filter(group=group, active=True))
-_MEMBERS = Prepared(
+_ACTIVE = CompiledQuery(lambda group: ShareSet.objects.filter(group=group, active=True))
+_MEMBERS = CompiledQuery(
     lambda group: Holder.objects.filter(group=group).select_related("node", "replacement").order_by("index")
 )
 
 
-def questions(group_id: uuid.UUID) -> tuple[Question, Question]:
-    """What `held_by` and `members` ask."""
-    return _ACTIVE.on(group=group_id), _MEMBERS.on(group=group_id)
+def queries(group_id: uuid.UUID) -> tuple[BoundQuery, BoundQuery]:
+    """Return the queries that `held_by` and `members` run, for `preload`."""
+    return _ACTIVE.bind(group=group_id), _MEMBERS.bind(group=group_id)
 
 
 def held_by(group: Group, field: str) -> HeldSet:

@@ -14,9 +14,8 @@ from django.db import IntegrityError, transaction
 from django.db.models import Q
 
 from mpc.signing import EARLY
+from quorate.db import BoundQuery, CompiledQuery, preload
 from runtime import clock
-from runtime.prepared import Prepared, Question, ahead, at_once
-from runtime.together import insertion
 from tss import jobs, proofs, services, waking
 from tss.ceremonies import attempts, rounds
 from tss.ceremonies.early import FirstRound, first_round
@@ -33,7 +32,7 @@ from tss.models import (
 )
 from tss.nodes import letters, reconcile
 from tss.requests import decrees, obstacles
-from tss.requests.approvals import approvals_of, voters_of, voters_question
+from tss.requests.approvals import approvals_of, voters_of, voters_queries
 from tss.requests.lifecycle import add, transition, with_fresh
 from tss.requests.obstacles import obstacle
 from vaults import services as vaults
@@ -48,20 +47,19 @@ _DRIVER = Actor.system("driver")
 # lacks, before it looks again; the end of that ceremony rings it earlier.
 _WAIT_S = 5
 # Those of the request, and what changes shares of the vault now.
-_BESIDE = Prepared(
+_BESIDE = CompiledQuery(
     lambda request, vault: Ceremony.objects.filter(
         Q(request=request) | Q(vault=vault, state=CeremonyState.OPEN, changes_shares=True)
     )
 )
-_WHAT = Prepared(lambda request: TssRequest.objects.filter(pk=request).values_list("vault", "type"))
-_NOW = Prepared(
+_NOW = CompiledQuery(
     lambda vault: Vault.objects.filter(pk=vault).annotate(now=clock.in_query()).values_list("now", flat=True)
 )
 
 
 def start(request_id: str) -> datetime | None:
     """Begin what an approved request is for and call its nodes; returns when to try again, or None."""
-    [(vault_id, type)] = _WHAT(request=request_id)
+    [(vault_id, type)] = TssRequest.objects.filter(pk=request_id).values_list("vault", "type")
     # A decree of the vault comes before what is read here or after the start, never in between (P12).
     lock = vaults.sharing_vault if type == RequestType.SIGN else vaults.holding_vault
     return with_fresh(request_id, _start, locks=lock(vault_id))
@@ -116,27 +114,27 @@ class _Facts:
 
 def _facts(requests: Sequence[TssRequest]) -> list[_Facts]:
     """Of each; all is asked at once, before anything is changed."""
-    with ahead(*questions(requests)):
+    with preload(*queries(requests)):
         return [_facts_of(request) for request in requests]
 
 
-def questions(requests: Sequence[TssRequest]) -> list[Question]:
-    """What their start is going to ask; nothing of one whose intent somebody has spoilt."""
+def queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
+    """Return the queries that starting these requests will run, or none if an intent is damaged."""
     try:
-        return list(chain.from_iterable(map(_questions, requests)))
+        return list(chain.from_iterable(map(_queries, requests)))
     except (CanonicalError, WireError):
         return []
 
 
-def _questions(request: TssRequest) -> list[Question]:
+def _queries(request: TssRequest) -> list[BoundQuery]:
     intent = intent_of(request.intent)
     return [
-        _BESIDE.on(request=request.pk, vault=request.vault_id),
-        _NOW.on(vault=request.vault_id),
-        *voters_question(request),
-        reconcile.question(request.vault_id),
-        proofs.question(request, proofs.proved_with(request)),
-        *obstacles.questions(request, intent),
+        _BESIDE.bind(request=request.pk, vault=request.vault_id),
+        _NOW.bind(vault=request.vault_id),
+        *voters_queries(request),
+        reconcile.query(request.vault_id),
+        proofs.query(request, proofs.proved_with(request)),
+        *obstacles.queries(request, intent),
     ]
 
 
@@ -239,7 +237,8 @@ def _open(
     def rows() -> None:
         if makes_shares:
             try:
-                at_once(*(insertion(each) for each in ([ceremony], participants)))
+                ceremony.save(force_insert=True)
+                Participant.objects.bulk_create(participants)
             except IntegrityError:  # R24: another ceremony of this key opened first
                 raise Stale from None
         else:

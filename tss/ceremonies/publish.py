@@ -11,8 +11,6 @@ from datetime import datetime
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from runtime.prepared import Prepared, Statement, ahead, at_once
-from runtime.together import alteration, insertion
 from tss import policy_news, webhook_events
 from tss.documents import intent_of, manifest_of
 from tss.errors import Stale
@@ -25,16 +23,6 @@ from vaults.models import Curve, Group, GroupStatus, GroupType, Holder, KeyShare
 
 _BASE62 = string.digits + string.ascii_uppercase + string.ascii_lowercase
 _SHARE_GROUP_ID_LENGTH = 20
-_GROUP = Prepared(lambda group: Group.objects.select_related("vault").filter(pk=group))
-_IN_USE = Prepared(
-    lambda group: ShareSet.objects.filter(group=group, active=True).select_related("group__vault")
-)
-_CURVES = Prepared(lambda group: KeyShareGroup.objects.filter(group=group).values_list("curve", flat=True))
-_STALLED = Prepared(
-    lambda group: Ceremony.objects.filter(
-        request__target_group=group, state=CeremonyState.STALLED
-    ).values_list("pk", flat=True)
-)
 
 
 def conflict(request: TssRequest, certificate: Certificate) -> str:
@@ -45,13 +33,11 @@ def conflict(request: TssRequest, certificate: Certificate) -> str:
     """
     intent = intent_of(request.intent)
     retired = _retired_group(request)
-    [group], roots, sets, mains = at_once(
-        _GROUP.on(group=request.target_group_id),
-        obstacles.root_keys(request.vault_id),
-        obstacles.active_sets([str(each) for each in (request.target_group_id, retired) if each]),
-        obstacles.main_groups(request.vault_id),
-    )
-    stored, active = dict(roots), dict(sets)
+    group = Group.objects.get(pk=request.target_group_id)
+    stored = obstacles.root_keys(request.vault_id)
+    sets = ShareSet.objects.filter(group__in=[group.pk, retired or group.pk], active=True)
+    active = dict(sets.values_list("group", "certificate_hash"))
+    mains = obstacles.main_groups(request.vault_id)
     if intent.source is None and stored:
         return "the vault has root keys meanwhile"
     if intent.source is not None and stored != _root_keys(certificate):
@@ -62,7 +48,7 @@ def conflict(request: TssRequest, certificate: Certificate) -> str:
         return "the target group has another share set meanwhile"
     if retired is not None and active.get(retired, "") != intent.retires[0].certificate_hash.hex():
         return "the group to be retired has another share set meanwhile"
-    if group.type == GroupType.MAIN and group.status == GroupStatus.NEW and set(mains) - {retired}:
+    if group.type == GroupType.MAIN and group.status == GroupStatus.NEW and mains - {retired}:
         return "the vault has an active MainGroup meanwhile"
     return ""
 
@@ -75,10 +61,8 @@ def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -
         vaults.supersede_main(main)
         _supersede(main, by=ceremony)
         webhook_events.group_updated(main)
-    target = request.target_group_id
-    with ahead(*(each.on(group=target) for each in (_GROUP, _CURVES, _IN_USE, _STALLED))):
-        [group], named = _GROUP(group=target), _CURVES(group=target)
-        _supersede(group, by=ceremony)
+    group = Group.objects.select_related("vault").get(pk=request.target_group_id)
+    _supersede(group, by=ceremony)
     vault = group.vault
     share_set = ShareSet(
         group=group,
@@ -93,13 +77,9 @@ def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -
     webhook_events.set_activated(share_set)
     if group.status != GroupStatus.NEW:
         _replace_holders(group, request)
-    changed, *_ = at_once(
-        _change_of(group, request),
-        insertion([share_set]),
-        *_naming(group, request, _root_keys(certificate), named),
-    )
-    if not changed:
-        raise Stale
+    _update_group(group, request)
+    share_set.save(force_insert=True)
+    _store_keys(group, request, _root_keys(certificate))
     webhook_events.group_updated(group)
     if intent_of(request.intent).source is None:
         vaults.announce_vault(vault, "mpc_vaults.updated")
@@ -107,7 +87,8 @@ def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -
     recheck(vault)
 
 
-def _change_of(group: Group, request: TssRequest) -> Statement:
+def _update_group(group: Group, request: TssRequest) -> None:
+    """Give the group the request's manifest. Raise Stale if the group changed since it was read."""
     manifest = manifest_of(request.manifest)
     as_read = {"manifest_hash": group.manifest_hash, "status": group.status}
     changes = {
@@ -119,8 +100,8 @@ def _change_of(group: Group, request: TssRequest) -> Statement:
         "manifest_hash": manifest.hash().hex(),
         "next_refresh_at": _next_refresh(group, request),
     }
-    # Without dashes, as SQLite keeps it.
-    return alteration(Group, {"id": group.pk.hex, **as_read}, changes, "AND retired_at IS NULL RETURNING id")
+    if not Group.objects.filter(pk=group.pk, retired_at=None, **as_read).update(**changes):
+        raise Stale
 
 
 def _next_refresh(group: Group, request: TssRequest) -> datetime | None:
@@ -148,8 +129,9 @@ def _replace_holders(group: Group, request: TssRequest) -> None:
         counts.count(selectors.holders_scope(group.vault_id), len(holders) - len(before))
 
 
-def _naming(group: Group, request: TssRequest, keys: dict[str, str], named: list[str]) -> list[Statement]:
-    """What stores the keys. named: the curves for which the group has a name already."""
+def _store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None:
+    """Store the root keys of a new vault, and a key share group for each curve that has none yet."""
+    named = set(KeyShareGroup.objects.filter(group=group).values_list("curve", flat=True))
     roots = [
         RootKey(vault_id=request.vault_id, curve=curve, root_extended_public_key=xpub)
         for curve, xpub in keys.items()
@@ -165,19 +147,18 @@ def _naming(group: Group, request: TssRequest, keys: dict[str, str], named: list
         for curve, xpub in keys.items()
         if curve not in named
     ]
-    return [insertion(rows) for rows in (roots, shares) if rows]
+    RootKey.objects.bulk_create(roots)
+    KeyShareGroup.objects.bulk_create(shares)
 
 
 def _supersede(group: Group, *, by: Ceremony) -> None:
     now = timezone.now()
-    for share_set in _IN_USE(group=group.pk):
+    for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
         ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=now)
         webhook_events.set_superseded(share_set)
     # Of two sets from one base only one becomes final (R26): what has not, never will.
-    if stalled := set(_STALLED(group=group.pk)) - {by.pk}:
-        Ceremony.objects.filter(pk__in=stalled, state=CeremonyState.STALLED).update(
-            state=CeremonyState.FAILED
-        )
+    stalled = Ceremony.objects.filter(request__in=group.tss_requests.all(), state=CeremonyState.STALLED)
+    stalled.exclude(pk=by.pk).update(state=CeremonyState.FAILED)
 
 
 def _retired_group(request: TssRequest) -> uuid.UUID | None:

@@ -8,9 +8,8 @@ from django.db import connection
 
 from mpc.dealing_messages import ROUND_ACTIVATED
 from mpc.signing import SCHEMES, Delivery
+from quorate.db import CompiledQuery, RawSql, execute_batch, insert_if_sql
 from runtime import clock
-from runtime.prepared import Prepared, Statement, at_once
-from runtime.together import insertion_if
 from tss import waking
 from tss.models import Ceremony, CeremonyState, Message, Participant
 from tss.nodes import letters
@@ -37,21 +36,23 @@ _QUEUE = "SELECT 1 FROM tss_ceremony WHERE session_id = ANY(%s) ORDER BY session
 _LISTENS = "SELECT 1 FROM tss_ceremony WHERE session_id = %s AND state IN (%s, %s)"
 # A round with a larger message does not fit into a pushed event; the nodes fetch it with `sync`.
 _MAX_PUSHED_BODY = 3 << 16
-_CEREMONY = Prepared(
+_CEREMONY = CompiledQuery(
     lambda session: Ceremony.objects.select_related("request__target_group").filter(pk=session)
 )
-_MEMBERS = Prepared(lambda session: Participant.objects.filter(ceremony=session).values_list("node", "index"))
-_STANDS = Prepared(
+_MEMBERS = CompiledQuery(
+    lambda session: Participant.objects.filter(ceremony=session).values_list("node", "index")
+)
+_STANDS = CompiledQuery(
     lambda ceremony: Ceremony.objects.filter(pk=ceremony).values_list("state", "round", "progress_at")
 )
-_ROUND = Prepared(
+_ROUND = CompiledQuery(
     lambda ceremony, round: (
         Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, round=round)
         .order_by("sender")
         .values_list("envelope", flat=True)
     )
 )
-_PUBLIC = Prepared(
+_PUBLIC = CompiledQuery(
     lambda ceremony: (
         Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, recipient=0)
         .order_by("round", "sender")
@@ -69,7 +70,9 @@ class Mailbox(NamedTuple):
 
 def load_mailboxes(session_ids: Iterable[str]) -> dict[str, Mailbox]:
     """Return the mailboxes of the ceremonies that exist, by session id."""
-    results = at_once(*(query.on(session=each) for each in session_ids for query in (_CEREMONY, _MEMBERS)))
+    results = execute_batch(
+        *(query.bind(session=each) for each in session_ids for query in (_CEREMONY, _MEMBERS))
+    )
     return {
         ceremony.pk: Mailbox(ceremony, dict(members))
         for found, members in zip(results[::2], results[1::2], strict=True)
@@ -101,9 +104,11 @@ def advanced(
     complete = [each for each in mailboxes if each.ceremony.round >= each.ceremony.rounds]
     # With the messages in one transaction, these would not see each other's last ones.
     queues = storing and going and connection.vendor == "postgresql"
-    queue = [Statement(_QUEUE, [sorted(each.ceremony.pk for each in going)])] if queues else []
-    moves = (ask for each in going for ask in (_moving(each.ceremony), _STANDS.on(ceremony=each.ceremony.pk)))
-    answers = iter(at_once(*queue, *(_storing(*each) for each in storing), *moves)[len(queue) :])
+    queue = [RawSql(_QUEUE, [sorted(each.ceremony.pk for each in going)])] if queues else []
+    moves = (
+        ask for each in going for ask in (_moving(each.ceremony), _STANDS.bind(ceremony=each.ceremony.pk))
+    )
+    answers = iter(execute_batch(*queue, *(_storing(*each) for each in storing), *moves)[len(queue) :])
     stored = [bool(next(answers)) for _ in storing]
     oversized = {(box.ceremony.pk, each.round) for box, each in storing if len(each.body) > _MAX_PUSHED_BODY}
     behind = []
@@ -129,9 +134,9 @@ def row(ceremony: Ceremony, envelope: Envelope) -> Message:
     return Message(ceremony_id=ceremony.pk, **slot, envelope=envelope.encode())
 
 
-def _storing(mailbox: Mailbox, envelope: Envelope) -> Statement:
-    listens = Statement(_LISTENS, [mailbox.ceremony.pk, *LISTENING])
-    return insertion_if(row(mailbox.ceremony, envelope), listens, "ON CONFLICT DO NOTHING RETURNING id")
+def _storing(mailbox: Mailbox, envelope: Envelope) -> RawSql:
+    listens = RawSql(_LISTENS, [mailbox.ceremony.pk, *LISTENING])
+    return insert_if_sql(row(mailbox.ceremony, envelope), listens, "ON CONFLICT DO NOTHING RETURNING id")
 
 
 def _pass_on(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
@@ -144,11 +149,11 @@ def _pass_on(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
     waking.wake(members, letters.messages(ceremony.session_id, round, envelopes, members))
 
 
-def _moving(ceremony: Ceremony) -> Statement:
+def _moving(ceremony: Ceremony) -> RawSql:
     now, moment = clock.in_sql()
     own, round = ceremony.pk, ceremony.round
     slots = [expected(ceremony, round), own, ROUND_MESSAGE, round]
-    return Statement(_ADVANCE.format(now=now), [*moment, *moment, own, round, *LISTENING, *slots])
+    return RawSql(_ADVANCE.format(now=now), [*moment, *moment, own, round, *LISTENING, *slots])
 
 
 def expected(ceremony: Ceremony, round: int) -> int:

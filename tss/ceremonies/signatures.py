@@ -7,7 +7,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from mpc import schemes
 from mpc.signing import SCHEMES, Signature
 from mpc.xpub import path_text
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss import responses
 from tss.ceremonies import rounds
 from tss.documents import intent_of, signing_context_of, source_statement
@@ -15,7 +15,7 @@ from tss.models import Ceremony, SigningResult, State, TssRequest
 from tss.requests.lifecycle import add
 from wire.fields import WireError
 
-_RESULT = Prepared(lambda request: SigningResult.objects.filter(request=request))
+_RESULT = CompiledQuery(lambda request: SigningResult.objects.filter(request=request))
 
 
 def combined(ceremony: Ceremony) -> tuple[Signature, ...]:
@@ -43,9 +43,9 @@ def keep(request: TssRequest, signatures: tuple[Signature, ...]) -> None:
     add(SigningResult(request=request, signatures=rows))
 
 
-def question(request_id: str) -> Question:
-    """What `represent` asks; not before the request is read."""
-    return _RESULT.on(request=request_id)
+def query(request_id: str) -> BoundQuery:
+    """Return the query that `represent` runs. Preload it after the query for the request."""
+    return _RESULT.bind(request=request_id)
 
 
 def represent(request: TssRequest) -> list[responses.Signature]:

@@ -16,9 +16,8 @@ from mpc.certificate import Certificate
 from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import KEY_PROOF, Delivery, Signature
+from quorate.db import RawSql
 from runtime import clock
-from runtime.prepared import Prepared, Statement, at_once
-from runtime.together import alteration
 from tss import jobs, waking
 from tss.ceremonies import attempts, blame, certificates, publish, rounds, signatures
 from tss.ceremonies.attempts import NextAttempt
@@ -28,7 +27,7 @@ from tss.errors import REFUSALS, Stale
 from tss.models import Ceremony, CeremonyState, ShareSet, State, TssRequest
 from tss.nodes import letters
 from tss.requests import erasing
-from tss.requests.approvals import voters_of, voters_question
+from tss.requests.approvals import voters_of, voters_queries
 from tss.requests.lifecycle import also, alter, note, transition, with_all, with_fresh
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -50,15 +49,12 @@ _SUCCEEDED: dict[str, object] = {
     "blamed_node_ids": [],
     "proven": False,
 }
-_CEREMONY = Prepared(
-    lambda session: Ceremony.objects.select_related("request__target_group").filter(pk=session)
-)
 _PAIRWISE = "DELETE FROM tss_message WHERE ceremony_id = %s AND recipient <> 0"
 
 
 def drive(session_id: str) -> datetime | None:
     """Look at a ceremony: finish it with its certificate, fail it when it is overdue, or wait."""
-    [ceremony] = _CEREMONY(session=session_id)
+    [ceremony] = Ceremony.objects.select_related("request__target_group").filter(pk=session_id)
     if ceremony.state not in rounds.LISTENING:
         return None
     try:
@@ -155,7 +151,7 @@ def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
                 waking.wake(told, letters.succeeded(ceremony.session_id, request, told))
 
     if requests := [each.request for each in made]:
-        with_all(requests, step, asking=list(chain.from_iterable(map(voters_question, requests))))
+        with_all(requests, step, asking=list(chain.from_iterable(map(voters_queries, requests))))
     for ceremony in ceremonies:
         if ceremony.pk in broken:
             try:
@@ -171,7 +167,7 @@ def _keep(ceremony: Ceremony, made: tuple[Signature, ...]) -> None:
     alter(Ceremony, as_read, {**_SUCCEEDED, "finished_at": timezone.now()})
     # Everybody has answered them, and ECDSA's are 50 kB a signature and signer.
     if Delivery.PAIRWISE in rounds.DELIVERIES[ceremony.protocol]:
-        also(Statement(_PAIRWISE, [ceremony.session_id]))
+        also(RawSql(_PAIRWISE, [ceremony.session_id]))
     signatures.keep(ceremony.request, made)
 
 
@@ -317,7 +313,7 @@ def _end(ceremony: Ceremony, **changes: object) -> None:
     # The round too: a message that completes one may come at this moment, and decides whether this stalls.
     as_read = {"session_id": ceremony.session_id, "state": ceremony.state, "round": ceremony.round}
     changes |= {"finished_at": timezone.now(), "look_at": None}
-    if not at_once(alteration(Ceremony, as_read, changes, "RETURNING session_id"))[0]:
+    if not Ceremony.objects.filter(**as_read).update(**changes):
         raise Stale
     if ceremony.changes_shares:  # R24: others waited for it
         jobs.ring_waiting(ceremony.vault_id)

@@ -11,8 +11,8 @@ from django.utils import timezone
 
 from audit import log_context, rationing
 from audit import services as audit
+from quorate.db import CompiledQuery
 from runtime import clock
-from runtime.prepared import Prepared
 from tss import services
 from tss.builders.software import can_read
 from tss.ceremonies import evidence, mailbox, statements
@@ -44,7 +44,7 @@ _Errors = list[dict[str, str]]
 # The items of a call, by kind; and the node that says them.
 _Items = Mapping[str, Sequence[Json]]
 _Said = tuple[Node, _Items]
-_ENROLLED = Prepared(lambda node: Node.objects.select_related("organisation").filter(pk=node))
+_ENROLLED = CompiledQuery(lambda node: Node.objects.select_related("organisation").filter(pk=node))
 # Nodes that have called here; an id stands for its keys (R4).
 _CALLERS: dict[str, Node] = {}
 

@@ -11,7 +11,7 @@ from django.db.models import Q
 from django.utils import timezone
 
 from audit import rationing
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss import proofs
 from tss.builders.software import can_erase
 from tss.models import Erasure, SetStatement, ShareSet
@@ -21,7 +21,7 @@ from wire.limits import MAX_EPOCHS
 from wire.set_statement import ERASED
 
 # Every sync call asks this. The table has one row for each Erase, so the query is cheap.
-_CURRENT = Prepared(
+_CURRENT = CompiledQuery(
     lambda node, groups, now: (
         Erasure.objects.filter(valid_until__gt=now)
         .filter(Q(group__id__in=groups) | Q(group__in=Holder.objects.filter(node=node).values("group")))
@@ -33,13 +33,13 @@ _CURRENT = Prepared(
 _MAX_PER_RESPONSE = 2
 
 
-def question(node: Node, epochs: Mapping[str, int]) -> Question:
+def query(node: Node, epochs: Mapping[str, int]) -> BoundQuery:
     """Return the query for the current Erase requests of the node's groups."""
     groups = sorted(str(key) for text in epochs if (key := parse_id(text)) is not None)
-    return _CURRENT.on(node=node.pk, groups=groups, now=timezone.now())
+    return _CURRENT.bind(node=node.pk, groups=groups, now=timezone.now())
 
 
-def news(node: Node, epochs: Mapping[str, int], current: Question) -> list[dict[str, Any]]:
+def news(node: Node, epochs: Mapping[str, int], current: BoundQuery) -> list[dict[str, Any]]:
     """Return the newest Erase of each group whose shares the node still uses; repeat it once a minute."""
     found: list[dict[str, Any]] = []
     for group_id, pk in dict(current()).items():

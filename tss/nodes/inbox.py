@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from audit import rationing
 from mpc.dealing_messages import ROUND_PREPARED
-from runtime.prepared import Prepared, Question, ahead
+from quorate.db import BoundQuery, CompiledQuery, preload
 from tss import freezes, policy_news, proofs
 from tss.models import (
     OPEN_STATES,
@@ -59,8 +59,8 @@ def _place(model: type[Voter | Participant], **where: Any) -> Subquery:
 
 
 # Asked with every call, and again whenever a waiting one is woken.
-_ROUND = Prepared(_of_others)
-_AWAITING = Prepared(
+_ROUND = CompiledQuery(_of_others)
+_AWAITING = CompiledQuery(
     lambda node, known, now: (
         TssRequest.objects.filter(voters__node=node, state=State.AWAITING_APPROVAL, expires_at__gt=now)
         .exclude(digest__in=known)
@@ -68,10 +68,10 @@ _AWAITING = Prepared(
         .values_list("pk", "vault")[:_MAX_REQUESTS]
     )
 )
-_WHOLE = Prepared(lambda requests: TssRequest.objects.filter(pk__in=requests).order_by("created_at"))
+_WHOLE = CompiledQuery(lambda requests: TssRequest.objects.filter(pk__in=requests).order_by("created_at"))
 # These two go from a few rows to the node's place in each. As a join, a young database that has no statistics
 # yet would begin with all that the node ever took part in.
-_CLOSED = Prepared(
+_CLOSED = CompiledQuery(
     lambda node, known: (
         TssRequest.objects.alias(place=_place(Voter, request=OuterRef("pk"), node=node))
         .filter(digest__in=known, place__isnull=False)
@@ -79,7 +79,7 @@ _CLOSED = Prepared(
         .values_list("digest", "state")
     )
 )
-_PLACES = Prepared(
+_PLACES = CompiledQuery(
     lambda node, sessions: Participant.objects.select_related("ceremony").filter(
         pk__in=Ceremony.objects.filter(Q(state=CeremonyState.OPEN) | Q(pk__in=sessions)).values(
             place=_place(Participant, ceremony=OuterRef("pk"), node=node)
@@ -153,11 +153,11 @@ def read(node: Node, ask: Ask, *, again: bool = False) -> News:
     call finds.
     """
     news, known = News(), sorted(ask.known)
-    places = _PLACES.on(node=node.pk, sessions=sorted(ask.sessions))
-    awaiting = _AWAITING.on(node=node.pk, known=known, now=timezone.now())
-    of_known = (_CLOSED.on(node=node.pk, known=known), proved.taking(node, known)) if known else ()
-    erased = erasures.question(node, ask.epochs)
-    with ahead(places, awaiting, *of_known, freezes.question(node), policy_news.question(node), erased):
+    places = _PLACES.bind(node=node.pk, sessions=sorted(ask.sessions))
+    awaiting = _AWAITING.bind(node=node.pk, known=known, now=timezone.now())
+    of_known = (_CLOSED.bind(node=node.pk, known=known), proved.taking(node, known)) if known else ()
+    erased = erasures.query(node, ask.epochs)
+    with preload(places, awaiting, *of_known, freezes.query(node), policy_news.query(node), erased):
         _ceremonies(node, ask, news)
         if not (again and (news.starts or news.messages)):
             _requests(node, awaiting(), news)
@@ -175,8 +175,8 @@ def _requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], news: News)
     if not awaiting:
         return
     ids = [request_id for request_id, _ in awaiting]
-    with ahead(
-        _WHOLE.on(requests=ids), approvals.question(ids), *(proved.question(node, *each) for each in awaiting)
+    with preload(
+        _WHOLE.bind(requests=ids), approvals.query(ids), *(proved.query(node, *each) for each in awaiting)
     ):
         whole = _WHOLE(requests=ids)
         read_approvals(*whole)
@@ -185,7 +185,7 @@ def _requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], news: News)
 
 def _show(node: Node, whole: Sequence[TssRequest], news: News) -> None:
     room = _MAX_ANSWER_BYTES
-    with ahead(*(proofs.question(request, proved.by(node, request)) for request in whole)):
+    with preload(*(proofs.query(request, proved.by(node, request)) for request in whole)):
         for request in whole:
             shown = proved.showing(node, request)
             room -= _size(shown.documents)
@@ -227,11 +227,11 @@ def _ceremonies(node: Node, ask: Ask, news: News) -> None:
     others = [each.ceremony.request_id for each in places if each.ceremony_id not in ask.sessions]
     # The rest begin when these have ended.
     new = sorted(others[: max(0, MAX_CEREMONIES - len(ask.sessions))])
-    requests = (_WHOLE.on(requests=new), approvals.question(new)) if new else ()
-    with ahead(*rounds, *requests):
+    requests = (_WHOLE.bind(requests=new), approvals.query(new)) if new else ()
+    with preload(*rounds, *requests):
         whole = _WHOLE(requests=new) if new else []
         read_approvals(*whole)
-        with ahead(*(proofs.question(each, proofs.proved_with(each)) for each in whole)):
+        with preload(*(proofs.query(each, proofs.proved_with(each)) for each in whole)):
             _serve(node, ask, places, {each.pk: each for each in whole}, news)
 
 
@@ -279,8 +279,8 @@ def _is_complete(ceremony: Ceremony, round: int) -> bool:
     return ceremony.state != CeremonyState.FAILED and round < ceremony.round
 
 
-def _round(place: Participant, round: int) -> Question:
-    return _ROUND.on(ceremony=place.ceremony_id, round=round, index=place.index)
+def _round(place: Participant, round: int) -> BoundQuery:
+    return _ROUND.bind(ceremony=place.ceremony_id, round=round, index=place.index)
 
 
 def _serve_round(place: Participant, next_round: int, room: int, news: News) -> int:
@@ -348,7 +348,7 @@ def _policy_news(node: Node, news: News) -> None:
     """Name the vaults for which the node should call tss.nodes.policies. Older nodes never do."""
     if version_of(node.software) < _POLICY_STATEMENTS_SINCE:
         return
-    news.policy_news = sorted(map(str, policy_news.question(node)()))
+    news.policy_news = sorted(map(str, policy_news.query(node)()))
     news.urgent |= bool(news.policy_news) and rationing.due((node.pk, "policies"), tuple(news.policy_news))
 
 

@@ -8,7 +8,7 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from runtime.prepared import Question
+from quorate.db import BoundQuery
 from tss import proofs
 from tss.models import Ceremony, CeremonyState, TssRequest
 from tss.nodes import proved
@@ -17,9 +17,9 @@ from tss.requests.approvals import voters_of
 from wire.envelope import Envelope
 
 
-def questions(request: TssRequest) -> list[Question]:
-    """What `shown` asks."""
-    return [proofs.question(request, known) for known, _ in _alike(request)]
+def queries(request: TssRequest) -> list[BoundQuery]:
+    """Return the queries that `shown` runs, for `preload`."""
+    return [proofs.query(request, known) for known, _ in _alike(request)]
 
 
 def _alike(request: TssRequest) -> list[tuple[Proved, list[str]]]:

@@ -13,7 +13,7 @@ from typing import Any
 
 from django.db.models import Exists, Q, QuerySet
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss.documents import intent_of
 from tss.models import Decision, Proofs, ProvedSet, ShareSet, State, TssRequest, Voter
 from tss.proofs import NOTHING, Proved, documents
@@ -43,14 +43,14 @@ def _of_vault(node: Any, request: Any, vault: Any) -> "QuerySet[ProvedSet, tuple
     return rows.values_list("share_set__certificate_hash", "decrees_until")
 
 
-_PROVED = Prepared(_of_vault)
-_BY_NODE = Prepared(
+_PROVED = CompiledQuery(_of_vault)
+_BY_NODE = CompiledQuery(
     lambda vault: ProvedSet.objects.filter(group__vault=vault).values_list(
         "node", "share_set__certificate_hash", "decrees_until"
     )
 )
 # Asked with every call of a node that knows open requests.
-_SHOWN = Prepared(
+_SHOWN = CompiledQuery(
     lambda node, known: Voter.objects.filter(
         node=node,
         proofs__in=(Proofs.SOME, Proofs.PAGE, Proofs.ALL, Proofs.LACKING),
@@ -59,9 +59,9 @@ _SHOWN = Prepared(
 )
 
 
-def question(node: Node, request_id: str, vault_id: uuid.UUID) -> Question:
-    """What `by` asks."""
-    return _PROVED.on(node=node.pk, request=request_id, vault=vault_id)
+def query(node: Node, request_id: str, vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `by` runs, for `preload`."""
+    return _PROVED.bind(node=node.pk, request=request_id, vault=vault_id)
 
 
 def by(node: Node, request: TssRequest) -> Proved:
@@ -74,9 +74,9 @@ def by(node: Node, request: TssRequest) -> Proved:
     return Proved(frozenset(each for each, _ in known), max(until for _, until in known))
 
 
-def of_vault(vault_id: uuid.UUID) -> Question:
-    """What `alike` asks."""
-    return _BY_NODE.on(vault=vault_id)
+def of_vault(vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `alike` runs, for `preload`."""
+    return _BY_NODE.bind(vault=vault_id)
 
 
 def alike(node_ids: Collection[str], vault_id: uuid.UUID) -> list[tuple[Proved, list[str]]]:
@@ -158,9 +158,9 @@ def _page(certificates: list[str], decrees: list[dict[str, Any]]) -> list[Any]:
     return items
 
 
-def taking(node: Node, known: Iterable[str]) -> Question:
-    """What `take` asks."""
-    return _SHOWN.on(node=node.pk, known=sorted(known))
+def taking(node: Node, known: Iterable[str]) -> BoundQuery:
+    """Return the query that `take` runs, for `preload`."""
+    return _SHOWN.bind(node=node.pk, known=sorted(known))
 
 
 def take(node: Node, known: Iterable[str]) -> list[str]:

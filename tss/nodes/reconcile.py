@@ -14,7 +14,7 @@ from django.db.models import Exists, F, Max, OuterRef, Q, QuerySet
 from django.db.models.functions import Coalesce
 
 from audit import rationing
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss.models import Ceremony, CeremonyState, ReportedSet
 from tss.nodes import proved
 from vaults.actors import Actor
@@ -23,14 +23,14 @@ from vaults.selectors import parse_id
 from wire.limits import MAX_EPOCHS
 
 
-def question(vault_id: uuid.UUID) -> Question:
-    """What `problem` asks."""
-    return _BEYOND.on(vault=vault_id)
+def query(vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `problem` runs, for `preload`."""
+    return _BEYOND.bind(vault=vault_id)
 
 
 def problem(vault_id: uuid.UUID) -> str:
     """Why nothing that changes shares of the vault may start, or ""."""
-    for epoch, known, _ in question(vault_id)():
+    for epoch, known, _ in query(vault_id)():
         return (
             f"nodes hold a later share set (epoch {epoch}) than this database (epoch {known}), "
             "which takes it back from them"
@@ -40,7 +40,7 @@ def problem(vault_id: uuid.UUID) -> str:
 
 def witnesses(vault_id: uuid.UUID) -> list[str]:
     """The node ids of the holders who say so."""
-    return sorted({node_id for _, _, node_id in question(vault_id)()})
+    return sorted({node_id for _, _, node_id in query(vault_id)()})
 
 
 def compare(node: Node, epochs: Mapping[str, int]) -> None:
@@ -93,4 +93,4 @@ def _reported(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
     return rows.order_by("-epoch").values_list("epoch", "known", "node")
 
 
-_BEYOND = Prepared(_reported)
+_BEYOND = CompiledQuery(_reported)

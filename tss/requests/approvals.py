@@ -3,16 +3,16 @@
 from collections.abc import Sequence
 from operator import attrgetter
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss.models import Approval, TssRequest, Voter
 
-_OF = Prepared(lambda requests: Approval.objects.filter(request__id__in=requests).order_by("pk"))
-_VOTERS = Prepared(lambda request: Voter.objects.filter(request=request))
+_OF = CompiledQuery(lambda requests: Approval.objects.filter(request__id__in=requests).order_by("pk"))
+_VOTERS = CompiledQuery(lambda request: Voter.objects.filter(request=request))
 
 
-def question(requests: Sequence[str]) -> Question:
-    """What `read_approvals` asks for the requests with these ids, in this order."""
-    return _OF.on(requests=list(requests))
+def query(requests: Sequence[str]) -> BoundQuery:
+    """Return the query that `read_approvals` runs for these request ids, in this order."""
+    return _OF.bind(requests=list(requests))
 
 
 def read_approvals(*requests: TssRequest) -> None:
@@ -40,9 +40,9 @@ def knows_approvals(request: TssRequest) -> bool:
     return vars(request).get("_approvals") is not None
 
 
-def voters_question(request: TssRequest) -> list[Question]:
-    """What `voters_of` has to ask, if anything."""
-    return [] if _known_voters(request) is not None else [_VOTERS.on(request=request.pk)]
+def voters_queries(request: TssRequest) -> list[BoundQuery]:
+    """Return the query that `voters_of` runs, or none if the voters are cached."""
+    return [] if _known_voters(request) is not None else [_VOTERS.bind(request=request.pk)]
 
 
 def voters_of(request: TssRequest) -> dict[str, Voter]:

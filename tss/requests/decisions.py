@@ -6,7 +6,7 @@ from dataclasses import replace
 from django.utils import timezone
 
 from audit import rationing
-from runtime.prepared import Prepared, at_once
+from quorate.db import CompiledQuery, execute_batch
 from tss import services
 from tss.ceremonies import supervisor
 from tss.documents import cards_of
@@ -41,14 +41,16 @@ _CANNOT_DEAL = ("quarantined", "no_share")
 # Among how many of a node's newest requests the one is looked for that a wrong signature belongs to.
 _MAX_CANDIDATES = 20
 # The request first: the server might else go through all that the node was ever asked.
-_VOTER = Prepared(
+_VOTER = CompiledQuery(
     lambda node, digest: Voter.objects.select_related("request").filter(
         node=node, request=TssRequest.objects.filter(digest=digest).values("pk")[:1]
     )
 )
-_REQUEST = Prepared(lambda digest: TssRequest.objects.select_related("target_group").filter(digest=digest))
-_VOTERS = Prepared(lambda digest: Voter.objects.filter(request__digest=digest))
-_APPROVALS = Prepared(lambda digest: Approval.objects.filter(request__digest=digest).order_by("pk"))
+_REQUEST = CompiledQuery(
+    lambda digest: TssRequest.objects.select_related("target_group").filter(digest=digest)
+)
+_VOTERS = CompiledQuery(lambda digest: Voter.objects.filter(request__digest=digest))
+_APPROVALS = CompiledQuery(lambda digest: Approval.objects.filter(request__digest=digest).order_by("pk"))
 
 
 def take(said: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[int, Exception]:
@@ -85,8 +87,8 @@ def take(said: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[i
 def _load_requests(digests: Iterable[str]) -> dict[str, TssRequest]:
     """Return the requests that exist, by digest, each with its voters and approvals."""
     # The request is read first: a decision that commits in between changes its version, and is noticed.
-    results = at_once(
-        *(query.on(digest=each) for each in digests for query in (_REQUEST, _VOTERS, _APPROVALS))
+    results = execute_batch(
+        *(query.bind(digest=each) for each in digests for query in (_REQUEST, _VOTERS, _APPROVALS))
     )
     requests = {}
     for found, voters, approvals in zip(results[::3], results[1::3], results[2::3], strict=True):

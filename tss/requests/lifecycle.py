@@ -16,9 +16,19 @@ from django.db import transaction
 from django.db.models import Model
 from django.utils import timezone
 
+from quorate.db import (
+    BoundQuery,
+    CompiledQuery,
+    RawSql,
+    WriteQueue,
+    WriteSteps,
+    batched_writes,
+    execute_batch,
+    insert_sql,
+    preload,
+    update_sql,
+)
 from runtime import wakeups
-from runtime.prepared import Prepared, Question, Statement, ahead, at_once
-from runtime.together import Kind, Writing, alteration, insertion, together
 from tss import jobs
 from tss.errors import Stale
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
@@ -69,12 +79,14 @@ _MAX_REASON = 500
 _NO_LONGER_EARLY = "UPDATE tss_approval SET early = '' WHERE request_id = %s AND early <> ''"
 # Of k decisions at once one wins each time, so the last needs k tries; no process runs more at once.
 _MAX_TRIES = 64
-_FRESH = Prepared(lambda requests: TssRequest.objects.select_related("target_group").filter(pk__in=requests))
+_FRESH = CompiledQuery(
+    lambda requests: TssRequest.objects.select_related("target_group").filter(pk__in=requests)
+)
 # What tells whether a request is still as it was read. The time too: a database that went back to an older
 # dump gives versions anew.
 _STAMP = ("id", "version", "updated_at")
 _GROUP_STAMP = ("status", "type", "manifest_hash", "retired_at")
-_STAMPS = Prepared(
+_STAMPS = CompiledQuery(
     lambda requests: (
         TssRequest.objects.select_for_update(of=["self"], no_key=True)
         .filter(pk__in=requests)
@@ -132,7 +144,7 @@ def transition(
         if rows is not None:
             rows()
         if request.type == RequestType.SIGN and current in STOPPABLE and to not in STOPPABLE:
-            also(Statement(_NO_LONGER_EARLY, [request.pk]))
+            also(RawSql(_NO_LONGER_EARLY, [request.pk]))
         _audit(request, actor, to.lower(), {"version": request.version, "reason": reason})
     return request
 
@@ -144,7 +156,7 @@ def end_key(request_id: str) -> str:
 
 def opened(request: TssRequest, actor: Actor) -> None:
     """Record that the request was made; call inside the transaction that made it."""
-    with together():
+    with batched_writes():
         _event(request, kind="created", actor=actor, detail={})
         _emit(request, "created")
         _audit(request, actor, "created", {"type": request.type, "digest": request.digest})
@@ -157,10 +169,10 @@ def add(row: Model) -> None:
 
 def alter(model: type[Model], as_read: Mapping[str, Any], changes: Mapping[str, Any]) -> None:
     """Change a row that belongs to one, with that; where the row is another by then all is done again."""
-    _CHANGES.add(_Condition(alteration(model, as_read, changes, "RETURNING 1")))
+    _CHANGES.add(_Condition(update_sql(model, as_read, changes, "RETURNING 1")))
 
 
-def also(statement: Statement) -> None:
+def also(statement: RawSql) -> None:
     """Run it with the changes of requests."""
     _CHANGES.add(statement)
 
@@ -182,7 +194,7 @@ def with_fresh(
     request_id: str,
     step: Callable[[TssRequest], T],
     *,
-    locks: Sequence[Statement] = (),
+    locks: Sequence[RawSql] = (),
 ) -> T:
     """Run `step` on the fresh request in one transaction, again and again while it is Stale.
 
@@ -192,8 +204,8 @@ def with_fresh(
     """
 
     def read_and_step() -> T:
-        rows = _FRESH.on(requests=[request_id])
-        *_, found, decided = at_once(*locks, rows, approvals.question([request_id]))
+        rows = _FRESH.bind(requests=[request_id])
+        *_, found, decided = execute_batch(*locks, rows, approvals.query([request_id]))
         if not found:
             raise TssRequest.DoesNotExist
         approvals.know_approvals(found[0], decided)
@@ -207,7 +219,7 @@ def with_all(
     step: Callable[[], T],
     *,
     sharing: Collection[uuid.UUID] = (),
-    asking: Sequence[Question] = (),
+    asking: Sequence[BoundQuery] = (),
 ) -> T:
     """As `with_fresh`, for several requests that the caller has: for the step each is as its row is.
 
@@ -223,7 +235,7 @@ def with_all(
         # A request without its approvals will be read again in any case.
         incomplete = [each for each in requests if not approvals.knows_approvals(each)]
         expected = (*asking, *_fresh_queries(incomplete))
-        with ahead(*expected, first=(*locks, _STAMPS.on(requests=ids))) as (*_, stamps):
+        with preload(*expected, first=(*locks, _STAMPS.bind(requests=ids))) as (*_, stamps):
             _read_anew([each for each in requests if _stamp(each) not in stamps])
             return step()
 
@@ -260,10 +272,10 @@ def _stamp(request: TssRequest) -> tuple[Any, ...] | None:
     return *(getattr(request, name) for name in _STAMP), *(getattr(group, name) for name in _GROUP_STAMP)
 
 
-def _fresh_queries(requests: Sequence[TssRequest]) -> list[Question]:
+def _fresh_queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
     """Return the queries that `_read_anew` runs for these requests."""
     ids = sorted({each.pk for each in requests})
-    return [_FRESH.on(requests=ids), approvals.question(ids)] if ids else []
+    return [_FRESH.bind(requests=ids), approvals.query(ids)] if ids else []
 
 
 def _read_anew(requests: Sequence[TssRequest]) -> None:
@@ -271,7 +283,7 @@ def _read_anew(requests: Sequence[TssRequest]) -> None:
     if not requests:
         return
     queries = _fresh_queries(requests)
-    with ahead(*queries):
+    with preload(*queries):
         found, decided = (query() for query in queries)
     rows = {each.pk: each for each in found}
     for request in requests:
@@ -295,7 +307,7 @@ class _Swap:
 class _Condition:
     """What has to find its row."""
 
-    statement: Statement
+    statement: RawSql
 
 
 def _swap(request: TssRequest, **changes: Any) -> None:
@@ -303,7 +315,7 @@ def _swap(request: TssRequest, **changes: Any) -> None:
     swap = _Swap(request.pk, request.state, request.version, changes)
     if request.pk in _held.get():
         _CHANGES.add(swap)
-    elif not at_once(_swapped(swap))[0]:
+    elif not execute_batch(_swapped(swap))[0]:
         raise Stale
     for name, value in changes.items():
         setattr(request, name, value)
@@ -311,8 +323,8 @@ def _swap(request: TssRequest, **changes: Any) -> None:
 
 @contextmanager
 def changes() -> Iterator[None]:
-    """A `together` behind which the rest of the transaction can read what was changed of requests."""
-    with together() as outermost:
+    """Batch writes, and flush the changes of requests on exit so that later queries see them."""
+    with batched_writes() as outermost:
         yield
         if not outermost:
             _CHANGES.flush()
@@ -320,34 +332,34 @@ def changes() -> Iterator[None]:
 
 def _changing(request: TssRequest) -> AbstractContextManager[object]:
     """The rows of a request that is held wait until it is not."""
-    return together() if request.pk in _held.get() else changes()
+    return batched_writes() if request.pk in _held.get() else changes()
 
 
-def _write(changes: "list[_Change]") -> Writing:
+def _write(changes: "list[_Change]") -> WriteSteps:
     """One UPDATE for each request, one INSERT for each model, and what else goes with them."""
     swaps: dict[str, _Swap] = {}
     rows: dict[type[Model], list[Model]] = {}
-    conditions: list[Statement] = []
-    others: list[Statement] = []
+    conditions: list[RawSql] = []
+    others: list[RawSql] = []
     for each in changes:
         match each:
             case _Swap():
                 swaps.setdefault(each.request, each).changes |= each.changes
             case _Condition():
                 conditions.append(each.statement)
-            case Statement():
+            case RawSql():
                 others.append(each)
             case _:
                 rows.setdefault(type(each), []).append(each)
     certain = [*map(_swapped, swaps.values()), *conditions]
-    won = yield [*certain, *map(insertion, rows.values()), *others]
+    won = yield [*certain, *map(insert_sql, rows.values()), *others]
     if not all(won[: len(certain)]):
         raise Stale
 
 
-def _swapped(swap: _Swap) -> Statement:
+def _swapped(swap: _Swap) -> RawSql:
     where = {"id": swap.request, "state": swap.state, "version": swap.version}
-    return alteration(TssRequest, where, swap.changes, "RETURNING id")
+    return update_sql(TssRequest, where, swap.changes, "RETURNING id")
 
 
 def _event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, Any]) -> None:
@@ -385,5 +397,5 @@ def _call_worker(request: TssRequest) -> None:
         jobs.deliver(jobs.JobKind.START_CEREMONY, request.id)
 
 
-_Change = _Swap | _Condition | Statement | Model
-_CHANGES = Kind[_Change](_write, place=0)
+_Change = _Swap | _Condition | RawSql | Model
+_CHANGES = WriteQueue[_Change](_write, order=0)

@@ -1,9 +1,8 @@
 """Why a request's intent cannot come true any more: asked before it starts and before its result counts."""
 
 import uuid
-from collections.abc import Collection
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from tss import freezes
 from tss.documents import intent_of, manifest_of
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, State, TssRequest
@@ -24,24 +23,17 @@ _SOURCES = {
     RequestType.ERASE: (GroupType.MAIN,),
 }
 
-_ACTIVE = Prepared(
+_ACTIVE = CompiledQuery(
     lambda groups: ShareSet.objects.filter(group__id__in=groups, active=True).values_list(
         "group", "certificate_hash"
     )
 )
-_UNCHANGED = Prepared(lambda vault, policy: Vault.objects.filter(pk=vault, policy=policy).values_list("pk"))
-_VALID = Prepared(
+_UNCHANGED = CompiledQuery(
+    lambda vault, policy: Vault.objects.filter(pk=vault, policy=policy).values_list("pk")
+)
+_VALID = CompiledQuery(
     lambda group: Holder.objects.filter(group=group, status=HolderStatus.VALID).values_list("node", flat=True)
 )
-_ROOTS = Prepared(
-    lambda vault: RootKey.objects.filter(vault=vault).values_list("curve", "root_extended_public_key")
-)
-_MAINS = Prepared(
-    lambda vault: Group.objects.filter(
-        vault=vault, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at=None
-    ).values_list("pk", flat=True)
-)
-_CARDS = Prepared(lambda nodes: Node.objects.filter(pk__in=nodes).values_list("pk", "card_version"))
 
 
 def obstacle(request: TssRequest) -> str:
@@ -61,31 +53,27 @@ def obstacle(request: TssRequest) -> str:
         return f"its stored documents are damaged: {error}"
 
 
-def questions(request: TssRequest, intent: Intent) -> list[Question]:
-    """What `obstacle` asks about any request, for runtime.prepared.ahead."""
+def queries(request: TssRequest, intent: Intent) -> list[BoundQuery]:
+    """Return the queries that `obstacle` runs for every request, for `preload`."""
     asked = [
-        active_sets(_named(request, intent)),
-        _UNCHANGED.on(vault=request.vault_id, policy=request.policy),
+        _ACTIVE.bind(groups=list(_named(request, intent))),
+        _UNCHANGED.bind(vault=request.vault_id, policy=request.policy),
         freezes.of_vault(request.vault_id),
     ]
-    if intent.makes_shares:
-        asked += (root_keys(request.vault_id), main_groups(request.vault_id))
-    return [*asked, _VALID.on(group=request.source_group_id)] if request.source_group_id else asked
+    return [*asked, _VALID.bind(group=request.source_group_id)] if request.source_group_id else asked
 
 
-def active_sets(group_ids: Collection[str]) -> Question:
-    """Group id and certificate hash of those that have one."""
-    return _ACTIVE.on(groups=list(group_ids))
+def root_keys(vault_id: uuid.UUID) -> dict[str, str]:
+    """Return the vault's root extended public keys, by curve."""
+    return dict(RootKey.objects.filter(vault=vault_id).values_list("curve", "root_extended_public_key"))
 
 
-def root_keys(vault_id: uuid.UUID) -> Question:
-    """Curve and extended public key of each."""
-    return _ROOTS.on(vault=vault_id)
-
-
-def main_groups(vault_id: uuid.UUID) -> Question:
-    """The id of the one in use, if there is one."""
-    return _MAINS.on(vault=vault_id)
+def main_groups(vault_id: uuid.UUID) -> set[uuid.UUID]:
+    """Return the id of the vault's active Main group, or an empty set."""
+    mains = Group.objects.filter(
+        vault=vault_id, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at=None
+    )
+    return set(mains.values_list("pk", flat=True))
 
 
 def must_go_on(request: TssRequest) -> bool:
@@ -113,7 +101,7 @@ def _named(request: TssRequest, intent: Intent) -> dict[str, tuple[str, str]]:
 def _sets(request: TssRequest, intent: Intent) -> str:
     """Test 47: a share set that the intent names was superseded."""
     named = _named(request, intent)
-    held = {str(group_id): hash for group_id, hash in active_sets(named)()}
+    held = {str(group_id): hash for group_id, hash in _ACTIVE(groups=list(named))}
     if intent.type == RequestType.ERASE:
         # A retired group has no active set, and its nodes may still hold the last one.
         sets = ShareSet.objects.filter(group=request.target_group_id).order_by("-epoch")
@@ -132,11 +120,11 @@ def _groups(request: TssRequest, intent: Intent) -> str:
         return "the target group was deleted or replaced meanwhile"
     if target.status == GroupStatus.NEW and not _same_seats(target.manifest, request.manifest):
         return "the target group has another roster meanwhile"
-    if intent.source is None and root_keys(request.vault_id)():
+    if intent.source is None and root_keys(request.vault_id):
         return "the vault has root keys meanwhile"
     if target.status == GroupStatus.NEW and target.type == GroupType.MAIN:
         retired = {each.group_id for each in intent.retires}
-        if set(map(str, main_groups(request.vault_id)())) - retired:
+        if set(map(str, main_groups(request.vault_id))) - retired:
             return "the vault has an active MainGroup meanwhile"
     if intent.type == RequestType.ROLE_CHANGE and target.type != GroupType.SIGNING:
         return f"the target group is a {target.type} meanwhile"
@@ -181,7 +169,7 @@ def _roster(request: TssRequest, intent: Intent) -> str:
     if not intent.makes_shares:
         return ""
     roster = manifest_of(request.manifest)
-    newest = dict(_CARDS(nodes=list(roster.node_ids)))
+    newest = dict(Node.objects.filter(pk__in=roster.node_ids).values_list("pk", "card_version"))
     for card in roster.holders:
         if newest[card.node_id] > card.version:
             return f"{card.node_id} has changed its card meanwhile: ask again"

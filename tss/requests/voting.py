@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 from django.utils import timezone
 
-from runtime.together import together
+from quorate.db import batched_writes
 from tss import waking, webhook_events
 from tss.ceremonies import opening
 from tss.documents import intent_of
@@ -79,7 +79,7 @@ def cast_all(votes: Sequence[tuple[Voter, Ballot]]) -> list[Exception | None]:
 
     def outcome(voter: Voter, ballot: Ballot) -> Exception | None:
         try:
-            with together():  # what a refused one was about to write is dropped
+            with batched_writes():  # what a refused one was about to write is dropped
                 _count(voter.request, voter, ballot)
         except REFUSALS as refusal:
             return refusal
@@ -112,7 +112,7 @@ def _for_each(voters: Sequence[Voter], step: Callable[[], T]) -> T:
 
     try:
         sharing = {each.vault_id for each in signs}
-        return with_all(coming, begin_too, sharing=sharing, asking=opening.questions(likely))
+        return with_all(coming, begin_too, sharing=sharing, asking=opening.queries(likely))
     except _NotBegun:
         return with_all(coming, step)
 

@@ -12,7 +12,6 @@ from django.db.models import F, QuerySet
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from runtime.together import together
 from tss import services, waking
 from tss.builders.sources import expected_keys, held_by
 from tss.ceremonies import publish, rounds
@@ -33,7 +32,7 @@ from tss.models import (
     Voter,
 )
 from tss.requests import decrees, erasing
-from tss.requests.lifecycle import note, opened, transition
+from tss.requests.lifecycle import changes, note, opened, transition
 from tss.requests.obstacles import obstacle
 from tss.restoring.proof import TEXTS, Past, check_certificate
 from tss.selectors import count_scope
@@ -85,7 +84,7 @@ def take_back(*, node: Node, past: Past) -> None:
     if vault is None or str(vault.organisation_id) != past.intent.organisation_id:
         raise ItemRefused("unknown_vault", "there is no such vault here")
     try:
-        with transaction.atomic(), together():
+        with transaction.atomic(), changes():
             vaults.hold_vault(vault)
             taken = is_known(past.digest) or _take_back(node, vault, past)
     except (Stale, ServiceError, IntegrityError) as error:

@@ -7,8 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 from django.db import transaction
 
-from runtime.prepared import Statement, ahead
-from runtime.together import insertion
+from quorate.db import RawSql, insert_sql, preload
 from tss import freezes, waking
 from tss.builders import BUILDERS, Draft, Wish, safety, signing
 from tss.builders.software import SINCE, Asked, newer_in
@@ -78,11 +77,11 @@ def create_request(wish: Wish, *, savepoint: bool = True) -> TssRequest:
         return _create(wish, sharing)
 
 
-def _create(wish: Wish, sharing: Sequence[Statement]) -> TssRequest:
+def _create(wish: Wish, sharing: Sequence[RawSql]) -> TssRequest:
     vault_id = wish.vault.pk
-    signs = signing.first_questions(vault_id) if wish.type == RequestType.SIGN else ()
-    asking = freezes.of_vault(vault_id), safety.question(vault_id), proved.of_vault(vault_id), *signs
-    with ahead(*asking, first=sharing) as shared:
+    signs = signing.first_queries(vault_id) if wish.type == RequestType.SIGN else ()
+    asking = freezes.of_vault(vault_id), safety.query(vault_id), proved.of_vault(vault_id), *signs
+    with preload(*asking, first=sharing) as shared:
         for [(policy,)] in shared:
             wish.vault.policy = policy
         _check_creator(wish)
@@ -144,9 +143,9 @@ def _save(wish: Wish, draft: Draft) -> TssRequest | None:
     request.approvals_needed = least_voters(asked.votes)
     request.protocol_minimum = least_voters([_by_protocol(vote, intent) for vote in asked.votes])
     # The database decides between two callers, whichever of them looked first.
-    written = insertion([request], "ON CONFLICT DO NOTHING RETURNING id")
+    written = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id")
     know_voters(request, electorate)
-    with ahead(*letters.questions(request), first=[written]) as [made]:
+    with preload(*letters.queries(request), first=[written]) as [made]:
         if made:
             _announce(request, wish, electorate)
             return request

@@ -5,12 +5,10 @@ import logging
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from runtime.prepared import Prepared
-from runtime.together import together
 from tss import waking
 from tss.errors import Stale
 from tss.models import State, TssRequest
-from tss.requests.lifecycle import STOPPABLE, transition, with_fresh
+from tss.requests.lifecycle import STOPPABLE, changes, transition, with_fresh
 from tss.requests.obstacles import must_go_on, obstacle
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
@@ -20,13 +18,6 @@ logger = logging.getLogger(__name__)
 
 _MAX_TRIES = 64
 _RECHECK = Actor.system("recheck")
-_WAITING = Prepared(
-    lambda vault: (
-        TssRequest.objects.filter(vault=vault, state__in=STOPPABLE)
-        .select_related("target_group")
-        .order_by("pk")
-    )
-)
 
 
 def cancel_request(*, actor: Actor, request: TssRequest) -> TssRequest:
@@ -109,11 +100,12 @@ def recheck(vault: Vault) -> None:
 
     Belongs last in the transaction of what changed the vault, before its audit row.
     """
+    stoppable = TssRequest.objects.filter(vault=vault, state__in=STOPPABLE).select_related("target_group")
     for _ in range(_MAX_TRIES):
-        if not (waiting := _WAITING(vault=vault.pk)):
+        if not (waiting := list(stoppable.order_by("pk"))):
             return
         try:
-            with transaction.atomic(), together():
+            with transaction.atomic(), changes():
                 for request in waiting:
                     if reason := obstacle(request):
                         waking.wake_holders(request)

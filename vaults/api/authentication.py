@@ -16,7 +16,7 @@ from django.utils import timezone
 from rest_framework.authentication import BaseAuthentication
 from rest_framework.request import Request
 
-from runtime.prepared import Prepared, Question
+from quorate.db import BoundQuery, CompiledQuery
 from vaults.actors import Actor
 from vaults.api import denials
 from vaults.api.signatures import SignedParts, signed_message
@@ -32,7 +32,7 @@ _KEY = re.compile(r"[0-9a-f]{64}|[0-9a-f]{66}")
 _NONCE = re.compile(r"[0-9]{1,16}")
 _SECONDS_DIGITS = 10
 _SIGNATURE = re.compile(r"(?:[0-9a-f]{2}){8,72}")
-_KNOWN = Prepared(
+_KNOWN = CompiledQuery(
     lambda public_key: ApiKey.objects.select_related(
         "organisation", "member__organisation", "member__user"
     ).filter(public_key=public_key)
@@ -94,14 +94,14 @@ def authenticate(request: ASGIRequest) -> Credential:
     return Credential(api_key, sha256(signature).hexdigest(), SignedCall(message, signature))
 
 
-def question(api_key: ApiKey) -> Question:
-    """What `renewed` asks. Ask it last: what happened once the key was revoked is not told."""
-    return _KNOWN.on(public_key=api_key.public_key)
+def query(api_key: ApiKey) -> BoundQuery:
+    """Return the query that `renewed` runs. Run it last, so that a revoked key learns nothing newer."""
+    return _KNOWN.bind(public_key=api_key.public_key)
 
 
 def renewed(api_key: ApiKey, request: ASGIRequest) -> ApiKey:
     """The key as it is now, for a call that lasts. Raises ServiceError 2024."""
-    found: ApiKey | None = next(iter(question(api_key)()), None)
+    found: ApiKey | None = next(iter(query(api_key)()), None)
     if found is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")
     _check_usable(found, request)

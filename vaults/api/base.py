@@ -8,8 +8,8 @@ from rest_framework.exceptions import MethodNotAllowed
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
+from quorate.db import BoundQuery, preload
 from runtime import patience
-from runtime.prepared import Question, ahead
 from vaults.actors import Actor
 from vaults.api import authentication, denials, etags, rate_limit, replay
 from vaults.api.authentication import asgi_request, credential_of
@@ -75,7 +75,7 @@ class Call:
         if waiting := patience.of(self._request._request):
             waiting.listen(key)
 
-    def wait(self, scope: str, look: Callable[[], tuple[Any, bool]], asking: Sequence[Question]) -> None:
+    def wait(self, scope: str, look: Callable[[], tuple[Any, bool]], asking: Sequence[BoundQuery]) -> None:
         """Where the caller would wait, and has the scope, it gets what `look` gives with True.
 
         asking: what that is going to ask.
@@ -87,7 +87,7 @@ class Call:
 
         def again() -> patience.Look | None:
             try:
-                with ahead(*asking, authentication.question(api_key)):
+                with preload(*asking, authentication.query(api_key)):
                     value, final = look()
                     if not allowed(authentication.renewed(api_key, request), scope):
                         return None
@@ -140,7 +140,7 @@ class ApiView(OperationsMixin, APIView):
     put = post
     head = get
 
-    def asked_first(self, call: Call, **ids: str) -> Sequence[Question]:
+    def asked_first(self, call: Call, **ids: str) -> Sequence[BoundQuery]:
         """What a POST or PUT is going to ask, and needs only as it was when the call began."""
         return ()
 

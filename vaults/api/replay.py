@@ -19,8 +19,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from mpc.encoding import tagged_hash
-from runtime.prepared import Prepared, Question, ahead, at_once
-from runtime.together import alteration, insertion
+from quorate.db import BoundQuery, execute_batch, insert_sql, preload, update_sql
 from vaults.api import denials
 from vaults.api.authentication import Credential
 from vaults.api.errors import Answer, as_service_error, error_answer, where
@@ -36,7 +35,6 @@ _MAX_IDEMPOTENCY_KEY = 255
 # is for clocks that differ between the site's machines.
 _REPLAY_WINDOWS = 3
 _MAX_TRIES = 6
-_SIGNED = Prepared(lambda api_key, once_key: SignedRequest.objects.filter(api_key=api_key, once_key=once_key))
 
 
 class _Repeated(Exception):
@@ -82,7 +80,7 @@ def once(
     credential: Credential,
     act: Callable[[], Answer],
     check: Callable[[], None],
-    asking: Sequence[Question] = (),
+    asking: Sequence[BoundQuery] = (),
 ) -> Answer:
     """Run `act` in one transaction together with its stored answer, or give the answer stored before.
 
@@ -106,7 +104,7 @@ def _once(
     credential: Credential,
     act: Callable[[], Answer],
     check: Callable[[], None],
-    asking: Sequence[Question],
+    asking: Sequence[BoundQuery],
     *,
     repeated: bool,
 ) -> Answer:
@@ -127,7 +125,7 @@ def _once(
             if earlier is None:
                 answer = act()
                 stored = {"status": answer.status, "body": answer.body}
-                at_once(*(alteration(SignedRequest, {"id": row}, stored) for row in rows))
+                execute_batch(*(update_sql(SignedRequest, {"id": row}, stored) for row in rows))
         return earlier or answer
     except _Repeated:
         raise
@@ -143,11 +141,13 @@ def _once(
 
 
 @contextmanager
-def _taken(claims: Sequence[_Claim], answer: Answer, asking: Sequence[Question] = ()) -> Iterator[list[int]]:
+def _taken(
+    claims: Sequence[_Claim], answer: Answer, asking: Sequence[BoundQuery] = ()
+) -> Iterator[list[int]]:
     """The ids of their rows. Raises _Repeated where somebody has taken one."""
     rows = [SignedRequest(**vars(claim), status=answer.status, body=answer.body) for claim in claims]
-    taking = [insertion(rows, "ON CONFLICT DO NOTHING RETURNING id")] if rows else []
-    with ahead(*asking, first=taking) as found:
+    taking = [insert_sql(rows, "ON CONFLICT DO NOTHING RETURNING id")] if rows else []
+    with preload(*asking, first=taking) as found:
         taken = [row for each in found for (row,) in each]
         if len(taken) < len(rows):
             raise _Repeated
@@ -155,7 +155,7 @@ def _taken(claims: Sequence[_Claim], answer: Answer, asking: Sequence[Question] 
 
 
 def _stored(claim: _Claim) -> Answer | None:
-    row = next(iter(_SIGNED(api_key=claim.api_key.pk, once_key=claim.once_key)), None)
+    row = SignedRequest.objects.filter(api_key=claim.api_key, once_key=claim.once_key).first()
     if row is None:
         return None
     if row.fingerprint != claim.fingerprint:

@@ -7,7 +7,7 @@ from django.db import IntegrityError, connection, transaction
 from django.db.models import F
 from django.utils import timezone
 
-from runtime.prepared import Statement, at_once
+from quorate.db import RawSql, execute_batch
 from vaults import counts, policies, representation, selectors
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
@@ -111,11 +111,11 @@ def hold_vault(vault: Vault) -> None:
     vault.refresh_from_db(fields=["policy"])
 
 
-def holding_vault(vault_id: uuid.UUID) -> tuple[Statement, ...]:
-    """What does so on Postgres, for runtime.prepared.at_once; SQLite has one writer at a time."""
+def holding_vault(vault_id: uuid.UUID) -> tuple[RawSql, ...]:
+    """Return the SQL that takes the lock of `hold_vault`. SQLite has one writer and needs none."""
     if connection.vendor != "postgresql":
         return ()
-    return (Statement("SELECT 1 FROM vaults_vault WHERE id = %s FOR NO KEY UPDATE", [vault_id]),)
+    return (RawSql("SELECT 1 FROM vaults_vault WHERE id = %s FOR NO KEY UPDATE", [vault_id]),)
 
 
 def share_vault(vault: Vault) -> None:
@@ -123,14 +123,14 @@ def share_vault(vault: Vault) -> None:
     if not (sharing := sharing_vault(vault.pk)):
         vault.refresh_from_db(fields=["policy"])
         return
-    [[(vault.policy,)]] = at_once(*sharing)
+    [[(vault.policy,)]] = execute_batch(*sharing)
 
 
-def sharing_vault(vault_id: uuid.UUID) -> tuple[Statement, ...]:
-    """What does so on Postgres, for runtime.prepared.at_once; SQLite has one writer at a time."""
+def sharing_vault(vault_id: uuid.UUID) -> tuple[RawSql, ...]:
+    """Return the SQL that takes the lock of `share_vault`. SQLite has one writer and needs none."""
     if connection.vendor != "postgresql":
         return ()
-    return (Statement("SELECT policy FROM vaults_vault WHERE id = %s FOR SHARE", [vault_id]),)
+    return (RawSql("SELECT policy FROM vaults_vault WHERE id = %s FOR SHARE", [vault_id]),)
 
 
 def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object]) -> Vault:

@@ -17,14 +17,14 @@ _MAX_PREPARED = 512
 _direct: "WeakKeyDictionary[psycopg.Connection[Any], bool]" = WeakKeyDictionary()
 
 
-class Statement(NamedTuple):
+class RawSql(NamedTuple):
     """A hand-written SQL statement with `%s` placeholders, and its parameters."""
 
     sql: str
     parameters: Sequence[Any] = ()
 
 
-def send(statements: Sequence[Statement]) -> list[list[Any]]:
+def send(statements: Sequence[RawSql]) -> list[list[Any]]:
     """Run the statements in order in one round trip, and return the rows of each statement.
 
     Django sees the batch as one query: its execute wrappers, its query log and its exceptions all apply.
@@ -68,7 +68,7 @@ def _is_direct(database: Any) -> bool:
     return _direct[connection]
 
 
-def _send_prepared(connection: psycopg.Connection[Any], statements: Sequence[Statement]) -> list[list[Any]]:
+def _send_prepared(connection: psycopg.Connection[Any], statements: Sequence[RawSql]) -> list[list[Any]]:
     """Run the statements as prepared statements with server-side binding, in pipeline mode."""
     cursors = [psycopg.RawCursor(connection) for _ in statements]
     # Preparing is on only during the batch: psycopg would otherwise keep the text of every ORM query. The

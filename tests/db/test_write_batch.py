@@ -4,8 +4,7 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from runtime.prepared import Statement
-from runtime.together import Kind, Writing, together
+from quorate.db import RawSql, WriteQueue, WriteSteps, batched_writes
 
 pytestmark = pytest.mark.embedded
 
@@ -13,17 +12,17 @@ pytestmark = pytest.mark.embedded
 def test_all_kinds_are_written_at_the_end_in_their_order(db: None) -> None:
     written: list[int] = []
 
-    def write(rows: list[int]) -> Writing:
-        answers = yield [Statement("SELECT %s", [row]) for row in rows]
+    def write(rows: list[int]) -> WriteSteps:
+        answers = yield [RawSql("SELECT %s", [row]) for row in rows]
         written.extend(row for [(row,)] in answers)
 
-    late, early = Kind(write, place=2), Kind(write, place=1)
-    with CaptureQueriesContext(connection) as queries, together() as outermost:
+    late, early = WriteQueue(write, order=2), WriteQueue(write, order=1)
+    with CaptureQueriesContext(connection) as queries, batched_writes() as outermost:
         late.add(3)
-        with together() as inner:
+        with batched_writes() as inner:
             early.add(1)
             early.add(2)
-        with pytest.raises(ZeroDivisionError), together():
+        with pytest.raises(ZeroDivisionError), batched_writes():
             early.add(1 // 0 or 4)
         assert (outermost, inner, written) == (True, False, [])
     assert written == [1, 2, 3]
@@ -35,18 +34,18 @@ def test_all_kinds_are_written_at_the_end_in_their_order(db: None) -> None:
 def test_a_block_that_fails_drops_its_rows(db: None) -> None:
     written: list[int] = []
 
-    def write(rows: list[int]) -> Writing:
+    def write(rows: list[int]) -> WriteSteps:
         written.extend(rows)
         yield []
 
-    kind = Kind(write, place=1)
+    kind = WriteQueue(write, order=1)
 
     def fail() -> None:
-        with together():
+        with batched_writes():
             kind.add(2)
             raise KeyError
 
-    with together():
+    with batched_writes():
         kind.add(1)
         with pytest.raises(KeyError):
             fail()

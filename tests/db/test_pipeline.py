@@ -8,8 +8,7 @@ import pytest
 from django.db import DataError, IntegrityError, connection
 from django.db.transaction import atomic
 
-from runtime.prepared import Statement, at_once
-from runtime.together import insertion
+from quorate.db import RawSql, execute_batch, insert_sql
 from tests.services import provide_pgbouncer
 from vaults.models import Organisation
 
@@ -18,7 +17,7 @@ postgres = pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite 
 
 
 def add(name: str, key: uuid.UUID | None = None) -> None:
-    at_once(insertion([Organisation(pk=key or uuid.uuid4(), name=name)]))
+    execute_batch(insert_sql([Organisation(pk=key or uuid.uuid4(), name=name)]))
 
 
 def names() -> list[str]:
@@ -71,10 +70,10 @@ def test_a_statement_is_prepared_once() -> None:
 
     def ask(*words: object) -> list[object]:
         asked = (
-            Statement("SELECT char_length(%s), 7 %% 4", [words[0]]),
-            Statement("SELECT %s::text", [words[1]]),
+            RawSql("SELECT char_length(%s), 7 %% 4", [words[0]]),
+            RawSql("SELECT %s::text", [words[1]]),
         )
-        return [rows[0] for rows in at_once(*asked)]
+        return [rows[0] for rows in execute_batch(*asked)]
 
     for words in (("one", 1), ("it's", None), ("three", "%s;\n"), ("", "x")):
         assert ask(*words) == [(len(words[0]), 3), (None if words[1] is None else str(words[1]),)]
@@ -84,11 +83,11 @@ def test_a_statement_is_prepared_once() -> None:
 @postgres
 def test_a_statement_is_prepared_again_after_its_batch_failed() -> None:
     connection.connect()
-    good, bad = Statement("SELECT length(%s)", ["four"]), Statement("SELECT 1 / %s", [0])
+    good, bad = RawSql("SELECT length(%s)", ["four"]), RawSql("SELECT 1 / %s", [0])
     for _ in range(3):
         with pytest.raises(DataError):
-            at_once(bad, good)
-        assert at_once(good) == [[(4,)]]
+            execute_batch(bad, good)
+        assert execute_batch(good) == [[(4,)]]
 
 
 @postgres
@@ -100,12 +99,12 @@ def test_nothing_is_prepared_behind_pgbouncer(monkeypatch: pytest.MonkeyPatch) -
         patch.setitem(connection.settings_dict, "PORT", pooler.port)
         try:
             batch = (
-                Statement("SELECT upper(%s)", ["four"]),
-                Statement("RESET jit"),
-                Statement("SELECT 7 %% 5"),
+                RawSql("SELECT upper(%s)", ["four"]),
+                RawSql("RESET jit"),
+                RawSql("SELECT 7 %% 5"),
             )
             for _ in range(3):
-                assert at_once(*batch) == [[("FOUR",)], [], [(2,)]]
+                assert execute_batch(*batch) == [[("FOUR",)], [], [(2,)]]
             assert known_to_the_server("upper") == 0
         finally:
             connection.close()
@@ -120,8 +119,8 @@ def test_a_connection_without_a_pool_takes_the_same(monkeypatch: pytest.MonkeyPa
         try:
             with atomic():
                 add("first")
-                asked = Statement("SELECT 7 %% %s", [4]), Statement("RESET jit"), Statement("SELECT 7 %% 5")
-                assert at_once(*asked) == [[(3,)], [], [(2,)]]
+                asked = RawSql("SELECT 7 %% %s", [4]), RawSql("RESET jit"), RawSql("SELECT 7 %% 5")
+                assert execute_batch(*asked) == [[(3,)], [], [(2,)]]
                 assert type(connection.connection) is psycopg.Connection
         finally:
             connection.close()
@@ -138,3 +137,11 @@ def test_a_statement_that_fails_undoes_its_transaction() -> None:
             twice("inside")
         add("too")
     assert names() == ["kept", "too"]
+
+
+def test_a_batch_is_atomic_outside_a_transaction() -> None:
+    key = uuid.uuid4()
+    first, duplicate = (insert_sql([Organisation(pk=key, name=name)]) for name in ("first", "duplicate"))
+    with pytest.raises(IntegrityError):
+        execute_batch(first, duplicate)
+    assert names() == []

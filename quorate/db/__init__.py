@@ -1,0 +1,29 @@
+"""Fast database access for the signing and sync paths: compiled queries and batched writes.
+
+All other code uses the plain ORM. docs/database-access.md explains when and how to use this package.
+"""
+
+from quorate.db.compiled_queries import BoundQuery, CompiledQuery, execute_batch, preload
+from quorate.db.pipeline import RawSql
+from quorate.db.write_batch import (
+    WriteQueue,
+    WriteSteps,
+    batched_writes,
+    insert_if_sql,
+    insert_sql,
+    update_sql,
+)
+
+__all__ = [
+    "BoundQuery",
+    "CompiledQuery",
+    "RawSql",
+    "WriteQueue",
+    "WriteSteps",
+    "batched_writes",
+    "execute_batch",
+    "insert_if_sql",
+    "insert_sql",
+    "preload",
+    "update_sql",
+]

@@ -1,0 +1,33 @@
+"""A dependency whose private or undocumented API is used is pinned to the tested minor version."""
+
+from importlib.metadata import version
+from pathlib import Path
+
+import pytest
+from packaging.requirements import Requirement
+from packaging.version import Version
+
+REQUIREMENTS = Path(__file__).resolve().parent.parent / "requirements"
+PRIVATE_API = {
+    "django": "the SQL compiler and execute wrappers in quorate.db; the ASGI handler's methods",
+    "djangorestframework": "Request._request, in the API's authentication",
+    "celery": "the heap of beat's scheduler",
+    "kombu": "the Redis channel's do_restore, basic_ack and basic_reject",
+    "whitenoise": "the middleware's files and serve",
+    "coincurve": "its bindings of libsecp256k1",
+}
+
+
+@pytest.mark.parametrize("name", PRIVATE_API)
+def test_only_the_tested_minor_version_is_allowed(name):
+    """The package's metadata is built from these two files."""
+    lines = [
+        line for file in ("run.in", "signer.in") for line in (REQUIREMENTS / file).read_text().splitlines()
+    ]
+    requirements = [Requirement(line) for line in lines if line[:1].isalpha()]
+    [allowed] = [each.specifier for each in requirements if each.name == name]
+    tested = Version(version(name))
+    assert tested in allowed
+    for minor in set(range(tested.minor + 2)) - {tested.minor}:
+        other = f"{tested.major}.{minor}.99"
+        assert other not in allowed, f"{name} {other} may change {PRIVATE_API[name]}"
