@@ -2,11 +2,12 @@
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
 from typing import TypeVar
 
 from rpc import asking
 from rpc.models import Asked, RpcKey
-from runtime import wakeups
+from runtime import polling, wakeups
 from runtime.threads import in_thread
 
 T = TypeVar("T")
@@ -34,10 +35,15 @@ async def answered(
         submission = await in_thread(submit)
         if not isinstance(submission, Asked):
             return submission
-        clock = asyncio.get_running_loop().time
-        while (result := await in_thread(lambda: poll(submission))) is None:
-            left = deadline - clock()
-            if left <= 0:
-                raise asking.still_waits(submission)
-            await subscription.wait(min(left, _RECHECK_S))
+        read = partial(poll, submission)
+        result = await polling.poll_until(
+            lambda found: found is not None,
+            await in_thread(read),
+            read,
+            doorbell=subscription,
+            deadline=deadline,
+            recheck_s=_RECHECK_S,
+        )
+        if result is None:
+            raise asking.still_waits(submission)
         return result

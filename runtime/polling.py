@@ -1,4 +1,4 @@
-"""A long poll that waits for news holds no thread and no database connection."""
+"""The wait loop of long polls. A waiting request holds neither a thread nor a database connection."""
 
 import asyncio
 from collections import defaultdict
@@ -12,11 +12,32 @@ from runtime.threads import in_thread
 
 T = TypeVar("T")
 
-# A ring that was lost (Redis away, a process killed between commit and ring) delays a poll by this at most.
+# A lost wake-up (Redis is down, or a process died right after its commit) delays a poll by at most this.
 _RECHECK_S = 2.0
-# A caller polls once; a few more may hang on connections that broke. Beyond that its oldest poll is answered.
+# A caller has one poll, and a few more may hang on broken connections. Beyond this number its oldest ends.
 _MAX_POLLS = 4
 _polls: defaultdict[str, list[wakeups.Doorbell]] = defaultdict(list)
+
+
+async def poll_until(
+    done: Callable[[T], bool],
+    value: T,
+    read: Callable[[], T],
+    *,
+    doorbell: wakeups.Doorbell,
+    deadline: float,
+    recheck_s: float,
+) -> T:
+    """Return `value`, or the first result of `read` that is `done`, or the last result at the deadline.
+
+    `read` runs in a worker thread after each wake-up, and at least every `recheck_s` seconds. Subscribe
+    `doorbell` before reading `value`, so that no wake-up is lost. `deadline` is a time of the event loop.
+    """
+    clock = asyncio.get_running_loop().time
+    while not done(value) and (left := deadline - clock()) > 0:
+        await doorbell.wait(min(left, recheck_s))
+        value = await in_thread(read)
+    return value
 
 
 async def wait(
@@ -28,22 +49,22 @@ async def wait(
     wait_ms: int,
     most: int = _MAX_POLLS,
 ) -> T:
-    """`news` if it is true, else what `read` finds as soon as that is true, or when the time is over.
+    """Run a client's long poll with `poll_until`, until `news` or a result of `read` is true.
 
-    doorbell: subscribed before `news` was read, so that no ring falls in between; most: how many polls the
-    caller may have.
+    The poll also ends when the process shuts down, and when it is the oldest of more than `most` polls of
+    the same caller.
     """
-    clock = asyncio.get_running_loop().time
-    end = clock() + min(wait_ms / 1000, settings.QUORATE["LONG_POLL_S"])
+    deadline = asyncio.get_running_loop().time() + min(wait_ms / 1000, settings.QUORATE["LONG_POLL_S"])
     polls = _polls[caller]
     polls.append(doorbell)
     if len(polls) > most:
         polls.pop(0).ring()
+
+    def done(found: T) -> bool:
+        return bool(found) or stopping.told() or doorbell not in polls
+
     try:
-        while not (news or stopping.told()) and doorbell in polls and (left := end - clock()) > 0:
-            await doorbell.wait(min(left, _RECHECK_S))
-            news = await in_thread(read)
-        return news
+        return await poll_until(done, news, read, doorbell=doorbell, deadline=deadline, recheck_s=_RECHECK_S)
     finally:
         if doorbell in polls:
             polls.remove(doorbell)

@@ -16,7 +16,7 @@ from django.core.handlers.asgi import ASGIRequest
 from django.http import JsonResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from runtime import wakeups
+from runtime import polling, wakeups
 from runtime.threads import in_thread
 from vaults.api.stream_slots import StreamSlot
 from waas.api.errors import error_body
@@ -92,16 +92,18 @@ def _failure(ceremony: Ceremony) -> WalletError:
 
 async def _after(ceremony: Ceremony, state: str, seconds: float) -> Ceremony:
     """Wait until the ceremony leaves `state` or `seconds` have passed, and return the reloaded ceremony."""
-    clock = asyncio.get_running_loop().time
-    end = clock() + seconds
+    deadline = asyncio.get_running_loop().time() + seconds
+    read = partial(_read, ceremony.pk)
     # Subscribe before reading the row, so that no notification is missed in between.
     async with wakeups.subscribe(ceremony_key(ceremony)) as subscription:
-        while True:
-            ceremony = await in_thread(partial(_read, ceremony.pk))
-            left = end - clock()
-            if ceremony.state != state or left <= 0:
-                return ceremony
-            await subscription.wait(min(left, _RECHECK_S))
+        return await polling.poll_until(
+            lambda found: found.state != state,
+            await in_thread(read),
+            read,
+            doorbell=subscription,
+            deadline=deadline,
+            recheck_s=_RECHECK_S,
+        )
 
 
 def _read(ceremony_id: UUID) -> Ceremony:
