@@ -7,17 +7,18 @@ request and links to its page. Opening a page never approves anything.
 
 import logging
 import secrets
-from datetime import datetime, timedelta
+from datetime import timedelta
 
 from django.conf import settings
 from django.core.mail import EmailMessage
-from django.db.models import Exists, F, OuterRef, Q, QuerySet
+from django.db.models import Exists, F, OuterRef, QuerySet
 from django.utils import timezone
 
 from dashboard.models import Letter, LetterKind
 from dashboard.selectors import open_votes
 from dashboard.sentences import sentence_of
 from dashboard.words import title
+from runtime.leases import Lease, free
 from tss.models import State, Voter
 from tss.representation import request_url
 from webhooks import mail
@@ -27,7 +28,7 @@ from wire.fields import WireError
 logger = logging.getLogger(__name__)
 
 _BATCH = 200
-_LEASE = timedelta(minutes=2)
+_LEASE_S = 120
 _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 30, 3600
 
 
@@ -75,8 +76,7 @@ def _write(kind: LetterKind, voters: "QuerySet[Voter]") -> int:
 
 def due() -> list[int]:
     """Return the ids of the e-mails that should be sent now, oldest first."""
-    now = timezone.now()
-    rows = Letter.objects.filter(_free(now), sent_at=None, due_at__lte=now).order_by("due_at")
+    rows = Letter.objects.filter(free(), sent_at=None, due_at__lte=timezone.now()).order_by("due_at")
     return list(rows.values_list("pk", flat=True)[:_BATCH])
 
 
@@ -86,10 +86,10 @@ def send(email_id: int) -> bool:
     Nothing is sent if another worker holds the lease or the recipient's vote is no longer needed. If a worker
     dies while sending, the e-mail is sent again with the same Message-ID after the lease expires.
     """
-    email = _claim(email_id)
-    if email is None:
+    lease = _claim(email_id)
+    if lease is None:
         return False
-    mine = Letter.objects.filter(pk=email.pk, attempts=email.attempts, sent_at=None)
+    email, mine = lease.row, lease.mine()
     if not _still_open(email):
         # If the vote opens again, the sweep queues a new e-mail.
         mine.delete()
@@ -105,24 +105,9 @@ def send(email_id: int) -> bool:
     return True
 
 
-def _claim(email_id: int) -> Letter | None:
-    now = timezone.now()
-    email = (
-        Letter.objects.select_related("request__vault", "request__target_group", "member__user")
-        .filter(_free(now), pk=email_id, sent_at=None, due_at__lte=now)
-        .first()
-    )
-    if email is None:
-        return None
-    rows = Letter.objects.filter(_free(now), pk=email_id, sent_at=None, attempts=email.attempts)
-    if rows.update(attempts=F("attempts") + 1, leased_until=now + _LEASE) != 1:
-        return None
-    email.attempts += 1
-    return email
-
-
-def _free(now: datetime) -> Q:
-    return Q(leased_until__isnull=True) | Q(leased_until__lt=now)
+def _claim(email_id: int) -> Lease[Letter] | None:
+    rows = Letter.objects.filter(pk=email_id, sent_at=None, due_at__lte=timezone.now())
+    return Lease.claim(rows, seconds=_LEASE_S, attempts=F("attempts") + 1)
 
 
 def _still_open(email: Letter) -> bool:

@@ -6,6 +6,7 @@ from django.db import models
 from django.db.models import Q
 from django.utils import timezone
 
+from runtime.models import Leased
 from tss.models import TssRequest
 from vaults.models import Member
 
@@ -17,12 +18,11 @@ class LetterKind(models.TextChoices):
     REMINDER = "reminder", "a request that waits for your vote ends soon"
 
 
-class Letter(models.Model):
+class Letter(Leased):
     """An e-mail to one approver about one request. A constraint allows only one e-mail of each kind.
 
-    `message_id` is the same in every attempt, so that mail clients show a duplicate only once. `leased_until`
-    is set while a worker is sending the e-mail. `attempts` is also the fencing token: only the worker that
-    set its current value may record the result.
+    `message_id` is the same in every attempt, so that mail clients show a duplicate only once. A worker holds
+    the row's lease while it sends the e-mail, and only that worker may record the result.
     """
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="letters")
@@ -32,7 +32,6 @@ class Letter(models.Model):
     created_at = models.DateTimeField(default=timezone.now)
     due_at = models.DateTimeField(default=timezone.now)
     attempts = models.PositiveIntegerField(default=0)
-    leased_until = models.DateTimeField(null=True, blank=True)
     sent_at = models.DateTimeField(null=True, blank=True)
 
     class Meta:

@@ -8,6 +8,7 @@ import pytest
 from django.contrib.auth.models import User
 from django.core import mail
 from django.core.management import call_command
+from django.db import connection
 from django.utils import timezone
 
 from audit.models import AuditRow
@@ -124,6 +125,16 @@ def test_t01_a_worker_that_dies_after_sending_repeats_the_same_message(
     assert first.extra_headers["Message-ID"] == second.extra_headers["Message-ID"]
     sweep()
     assert len(mail.outbox) == 2
+
+
+@pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite has no clock of its own")
+def test_a_lease_ends_by_the_database_clock(asked: TssRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    letters.write_due()
+    [letter_id] = letters.due()
+    assert letters._claim(letter_id) is not None
+    later = timezone.now() + timedelta(hours=1)
+    monkeypatch.setattr(timezone, "now", lambda: later)
+    assert (letters.due(), letters.send(letter_id)) == ([], False)
 
 
 def test_t04_a_worker_that_slept_past_its_lease_changes_nothing(
