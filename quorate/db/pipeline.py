@@ -1,11 +1,11 @@
 """Sending several SQL statements to Postgres in one round trip, with psycopg's public features."""
 
 import time
+from collections import Counter
 from collections.abc import Sequence
 from contextlib import nullcontext
 from functools import lru_cache, partial
 from typing import Any, NamedTuple
-from weakref import WeakKeyDictionary
 
 import psycopg
 from django.db import DEFAULT_DB_ALIAS, connections
@@ -14,7 +14,7 @@ from django.db import DEFAULT_DB_ALIAS, connections
 SEPARATOR = ";\n"
 # Prepared statements use memory on the server. A query has one for each length of its list parameters.
 _MAX_PREPARED = 512
-_direct: "WeakKeyDictionary[psycopg.Connection[Any], bool]" = WeakKeyDictionary()
+_sessions: dict[psycopg.Connection[Any], "_Session"] = {}
 
 
 class RawSql(NamedTuple):
@@ -33,7 +33,9 @@ def send(statements: Sequence[RawSql]) -> list[list[Any]]:
     sql = SEPARATOR.join([each.sql for each in statements])
     parameters = [value for each in statements for value in each.parameters]
     database.ensure_connection()
-    if not _is_direct(database):
+    with database.wrap_database_errors:
+        session = _sessions.get(database.connection) or _open_session(database.connection)
+    if not session.is_direct:
         with database.cursor() as cursor:
             cursor.execute(sql, parameters)
             return [_rows(cursor) for _ in cursor.results()]
@@ -41,7 +43,7 @@ def send(statements: Sequence[RawSql]) -> list[list[Any]]:
     def execute(*_: Any) -> list[list[Any]]:
         database.validate_no_broken_transaction()
         with database.wrap_database_errors:
-            return _send_prepared(database.connection, statements)
+            return session.send_prepared(statements)
 
     # Django has no pipeline mode, so these lines do what its cursor does around a query.
     for wrapper in reversed(database.execute_wrappers):
@@ -54,33 +56,44 @@ def send(statements: Sequence[RawSql]) -> list[list[Any]]:
     return results
 
 
-def _is_direct(database: Any) -> bool:
-    """Return whether the connection reaches Postgres without a pooler, which reports its own process id.
+class _Session:
+    """The state that batches need for one connection."""
 
-    PgBouncer in transaction mode may give each transaction another server session, which does not know the
-    prepared statements. Behind a pooler a batch is therefore one text with the parameters filled in.
-    """
-    connection = database.connection
-    if connection not in _direct:
-        with database.wrap_database_errors:
-            [(pid,)] = connection.execute("SELECT pg_backend_pid()")
-        _direct[connection] = pid == connection.info.backend_pid
-    return _direct[connection]
+    def __init__(self, connection: psycopg.Connection[Any]) -> None:
+        self._connection = connection
+        # A pooler reports a process id of its own. PgBouncer in transaction mode may give each transaction
+        # another server session, which does not know the prepared statements. Behind a pooler a batch is
+        # therefore one text with the parameters filled in.
+        [(pid,)] = connection.execute("SELECT pg_backend_pid()")
+        self.is_direct = pid == connection.info.backend_pid
+        # Each statement reuses its cursor, because a new cursor has to look up the adapter of every column
+        # and parameter again. The second argument tells repeats within one batch apart.
+        self._cursor = lru_cache(_MAX_PREPARED)(lambda sql, repeat: psycopg.RawCursor(connection))
+
+    def send_prepared(self, statements: Sequence[RawSql]) -> list[list[Any]]:
+        """Run the statements as prepared statements with server-side binding, in pipeline mode."""
+        connection, cursors, repeats = self._connection, [], Counter[str]()
+        # Preparing is on only during the batch: psycopg would otherwise keep the text of every ORM query.
+        # The threshold must be 0, because psycopg notices a failed PREPARE only for a statement new to it.
+        connection.prepare_threshold, connection.prepared_max = 0, _MAX_PREPARED
+        try:
+            with connection.pipeline() if len(statements) > 1 else nullcontext():
+                for sql, parameters in statements:
+                    repeats[sql] += 1
+                    cursor = self._cursor(sql, repeats[sql])
+                    cursors.append(cursor.execute(_numbered(sql, len(parameters)), parameters))
+        finally:
+            connection.prepare_threshold = None
+        return [_rows(cursor) for cursor in cursors]
 
 
-def _send_prepared(connection: psycopg.Connection[Any], statements: Sequence[RawSql]) -> list[list[Any]]:
-    """Run the statements as prepared statements with server-side binding, in pipeline mode."""
-    cursors = [psycopg.RawCursor(connection) for _ in statements]
-    # Preparing is on only during the batch: psycopg would otherwise keep the text of every ORM query. The
-    # threshold must be 0, because psycopg notices a failed PREPARE only for a statement that is new to it.
-    connection.prepare_threshold, connection.prepared_max = 0, _MAX_PREPARED
-    try:
-        with connection.pipeline() if len(statements) > 1 else nullcontext():
-            for cursor, (sql, parameters) in zip(cursors, statements, strict=True):
-                cursor.execute(_numbered(sql, len(parameters)), parameters)
-    finally:
-        connection.prepare_threshold = None
-    return [_rows(cursor) for cursor in cursors]
+def _open_session(connection: psycopg.Connection[Any]) -> _Session:
+    """Return a new session for the connection, and forget the sessions of closed connections."""
+    for other in list(_sessions):
+        if other.closed:
+            _sessions.pop(other, None)
+    session = _sessions[connection] = _Session(connection)
+    return session
 
 
 @lru_cache(maxsize=_MAX_PREPARED)

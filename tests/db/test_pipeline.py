@@ -145,3 +145,9 @@ def test_a_batch_is_atomic_outside_a_transaction() -> None:
     with pytest.raises(IntegrityError):
         execute_batch(first, duplicate)
     assert names() == []
+
+
+def test_a_statement_that_is_repeated_in_a_batch_returns_its_own_rows() -> None:
+    for values in (("a", "b"), ("c", "d")):
+        batch = [RawSql("SELECT upper(%s)", [value]) for value in values]
+        assert execute_batch(*batch) == [[(value.upper(),)] for value in values]

@@ -36,9 +36,7 @@ _QUEUE = "SELECT 1 FROM tss_ceremony WHERE session_id = ANY(%s) ORDER BY session
 _LISTENS = "SELECT 1 FROM tss_ceremony WHERE session_id = %s AND state IN (%s, %s)"
 # A round with a larger message does not fit into a pushed event; the nodes fetch it with `sync`.
 _MAX_PUSHED_BODY = 3 << 16
-_CEREMONY = CompiledQuery(
-    lambda session: Ceremony.objects.select_related("request__target_group").filter(pk=session)
-)
+_CEREMONY = CompiledQuery(lambda session: Ceremony.objects.select_related("request").filter(pk=session))
 _MEMBERS = CompiledQuery(
     lambda session: Participant.objects.filter(ceremony=session).values_list("node", "index")
 )
