@@ -26,8 +26,8 @@ from tests import standing
 from tests.scheduling import Scheduling, place
 from wire import session
 
-# No test fails for its time: on a busy machine the first value of a fresh clone, for which all of Unicode is
-# sorted, takes seconds. And a fixture may serve all values of a test.
+# No test fails because it is slow: on a busy machine, the first example in a fresh clone takes seconds,
+# because Hypothesis sorts all of Unicode. A fixture may be shared by all examples of a test.
 _ALLOWED = [HealthCheck.too_slow, HealthCheck.function_scoped_fixture]
 hypothesis_settings.register_profile("quorate", deadline=None, suppress_health_check=_ALLOWED)
 hypothesis_settings.load_profile("quorate")
@@ -36,10 +36,10 @@ hypothesis_settings.load_profile("quorate")
 def pytest_configure() -> None:
     """Make password hashing and middleware startup cheap. Real password hashing takes a second per call."""
     settings.PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
-    # The same for passwords of nodes and of their backups, where a test names no cost.
+    # Make the passwords of nodes and backups cheap too, unless a test sets the cost.
     KdfCost.__init__.__defaults__ = 1, 8192
     backups.make.__defaults__ = (10,)
-    # Every test client starts the site's middleware anew, which looked for static files each time.
+    # Every test client instantiates the middleware again, which would search for static files each time.
     StaticFiles.add_files_from_finders = _same_files
 
     session.pair_setup_for = _pair_setup
@@ -63,7 +63,8 @@ _files: dict[str, StaticFile] = {}
 
 def _same_files(static_files: StaticFiles) -> None:
     if not _files:
-        # Else each part of the URL map leaves a variable in the tests' context, and every call copies them.
+        # Otherwise each URL resolver leaves a context variable in the tests' context, which every request
+        # copies.
         copy_context().run(reverse, "admin:index")
         WhiteNoiseMiddleware.add_files_from_finders(static_files)
         _files.update(static_files.files)
@@ -84,7 +85,7 @@ def pytest_collection(session: pytest.Session) -> Generator[None, object, object
         return (yield)
     finally:
         gc.freeze()
-        # Django and the tests' own worlds make many objects that live for a test: fewer looks are enough.
+        # Django and the fixtures create many objects that live for one test, so fewer collections are enough.
         gc.set_threshold(20_000, 20, 20)
         gc.enable()
 
@@ -102,10 +103,10 @@ def _import_the_second_half(config: pytest.Config) -> None:
             import_module(".".join(path.relative_to(config.rootpath).with_suffix("").parts))
 
 
-# What the fast lane leaves out beside the tests that say so themselves: real commits are undone by emptying
-# every table, and a key or a ceremony is made by playing a whole request.
+# A test that uses one of these fixtures is marked slow. Undoing real commits means emptying every table, and
+# creating a key or a ceremony means running a whole request.
 _COSTLY = {"transactional_db", "keyed", "ceremony", "recovery_group", "signing_group"}
-# Of one check with many values bin/test tries every third; bin/stories tries the others.
+# Of a test marked `many`, bin/test runs every third case and bin/stories runs the others.
 _OF_MANY = 3
 
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from bin._bootstrap import ROOT
 
-# Loaded here, as a child between fork and exec must not.
+# Loaded at import, because a child must not load libraries between fork and exec.
 LIBC = ctypes.CDLL(None)
 
 

@@ -25,13 +25,13 @@ from tests.lanes import Lane, Result, Stage, run
 from tests.services import ServiceError, provide_postgres, provide_redis
 
 TEST_SETTINGS, EMBEDDED_SETTINGS = "config.settings.test", "config.settings.embedded"
-# More would cost more than they bring: each collects all tests and migrates a database.
+# More workers than processors would not pay off, because each collects all tests and migrates a database.
 _AT_ONCE = os.cpu_count() or 1
 PYTEST = ["-m", "pytest", f"--numprocesses={_AT_ONCE}", "--no-loadscope-reorder"]
 LIVE = "tests/live"
-# Live tests alone run them.
+# The client environments, which only the live tests use.
 CLIENTS = ("cobo-waas2", "node", "differential")
-# Bytes, of which a run takes a quarter.
+# The free memory that is required, in bytes. A run uses about a quarter of it.
 _ROOM = 8 << 30
 
 
@@ -41,7 +41,7 @@ def main(arguments: list[str]) -> int:
     parser.add_argument("--quick", action="store_true", help="lint, types and the tests not marked slow")
     parser.add_argument("--stories", action="store_true", help=argparse.SUPPRESS)
     options, chosen = parser.parse_known_args(arguments)
-    # A clean end on SIGTERM too: the services below end with this block.
+    # Exit cleanly on SIGTERM too, so that the services below are stopped.
     signal.signal(signal.SIGTERM, lambda number, frame: sys.exit(128 + number))
     # A shell starts background jobs with SIGINT ignored.
     signal.signal(signal.SIGINT, signal.default_int_handler)

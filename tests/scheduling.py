@@ -6,7 +6,7 @@ from xdist.scheduler.loadscope import LoadScopeScheduling
 from xdist.workermanage import WorkerController
 
 LIVE = "tests/live/"
-# What takes minutes, the longest first: at the end only short ones are left.
+# The tests that take minutes, longest first, so that only short tests are left at the end.
 _LONG = (
     "tests/live/quickstart",
     "tests/live/approving",

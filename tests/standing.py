@@ -17,7 +17,7 @@ T = TypeVar("T")
 Statement = tuple[str, Any]
 
 _FILLED_BY_MIGRATIONS = (ContentType, Permission)
-# Whether new keys can sign ECDSA: what the marker `paired` says of the test that runs.
+# Whether new keys can sign ECDSA. It is set from the running test's `paired` marker.
 PAIRED = False
 _kept: dict[Hashable, tuple[Any, list[Statement]]] = {}
 

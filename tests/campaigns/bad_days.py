@@ -21,7 +21,7 @@ from tests.live.stack import Stack, running
 
 SITE = ("site", "worker", "sweeper")
 HOLDERS = ["alice", "bob", "carol"]
-# Nodes that hear nothing call again after a long poll of 25 s; one that failed waits up to 30 s.
+# An idle node polls again after 25 s, and a node whose request failed waits up to 30 s.
 _PATIENCE_S = 180.0
 
 
@@ -54,7 +54,7 @@ def older_dump(stack: Stack) -> str:
     return f"took back 3 requests {waited:.0f} s after the start; then Sign and Refresh succeeded"
 
 
-# Each with the settings of its stack.
+# Each case with the settings of its stack.
 CASES: dict[str, tuple[dict[str, Any], Callable[[Stack], str]]] = {
     "older-dump": (SETTINGS, older_dump),
     "machines": (machines.SETTINGS, machines.play),

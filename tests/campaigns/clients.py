@@ -26,7 +26,7 @@ from tests.live.stack import pause
 
 PASSED, FAILED, NOT_RUN = "passed", "FAILED", "not run"
 _PATIENCE_S = 300
-# What a client may end in that does not do what it should.
+# The exceptions that count as a failure of the SDK.
 _FAILURES = (AssertionError, LookupError, TypeError, ValueError, OSError, subprocess.SubprocessError)
 
 
@@ -59,7 +59,7 @@ class Client:
 def _custody(record: dict[str, Any]) -> dict[str, Any]:
     lost = record["lost_node"]
     ids = {entry["name"]: entry["tss_node_id"] for entry in record["nodes"]}
-    # The names that tests/sdk uses, for the nodes that are there.
+    # The running nodes get the names that tests/sdk uses.
     there = [node_id for name, node_id in ids.items() if name != lost]
     return {
         "host": record["base_url"],
@@ -124,7 +124,7 @@ def attempt(client: Client, record: dict[str, Any]) -> tuple[str, str]:
     """Run one SDK, and return its result with a summary or the reason for the failure."""
     if client.environment is None:
         return NOT_RUN, "no lock in requirements/ brings this client"
-    # Written when all of it is installed.
+    # This file is written last, when the installation is complete.
     if not (client.environment / "quorate.json").exists():
         return NOT_RUN, f"no toolchain: {client.environment.name} could not be made"
     try:
@@ -175,7 +175,7 @@ def demo(folder: Path) -> Iterator[dict[str, Any]]:
             time.sleep(pause(waited))
         yield record
     finally:
-        # It ends a dozen processes of its own, for which `stop` would not wait.
+        # The demo has to stop a dozen child processes, and `stop` would not wait that long.
         child.process.terminate()
         child.process.wait(60)
 

@@ -31,12 +31,12 @@ from tests.docker.containers import DOCKER, ROOT
 from tests.services import ServiceError, programs, provide_postgres
 
 IMAGE = f"quorate:{VERSION}"
-# What the Dockerfile expects of a Python image: `python` with its module venv.
+# The Dockerfile expects a base image that has `python` and its venv module.
 _BASE_PACKAGES = "python3-venv,python-is-python3"
-# Of pip's settings those that lead to its index.
+# The pip settings that are needed to reach the package index.
 _PIP_SETTINGS = ("index-url", "extra-index-url", "trusted-host", "proxy", "cert")
 _PUBLIC = {"deb.debian.org", "pypi.org", "files.pythonhosted.org"}
-# buildah keeps a cache of names there, whatever storage it is given.
+# buildah writes a name cache here, whatever storage it is given.
 _CACHE = Path("/var/lib/containers")
 _CLONE_NEWNET, _SIOCSIFFLAGS, _IFF_UP = 0x40000000, 0x8914, 1
 
@@ -74,7 +74,7 @@ class Workshop:
         root = Path(self.call("mount", container).strip())
         debootstrap = programs.debootstrap().command("debootstrap", "--variant=minbase")
         self._run((*debootstrap, f"--include={_BASE_PACKAGES}", release, str(root), found[0]))
-        # Where the packages came from is this machine's affair.
+        # The image must not reveal this machine's package mirrors.
         for place in ("etc/apt/sources.list", "var/log/bootstrap.log", "var/lib/apt/lists", "var/cache/apt"):
             shutil.rmtree(root / place) if (root / place).is_dir() else (root / place).unlink(missing_ok=True)
         for name in ("hostname", "resolv.conf"):
@@ -95,7 +95,7 @@ class Workshop:
         packages.
         """
         printed = self._run((sys.executable, "-m", "pip", "config", "list"))
-        # The environment comes first there, and counts most.
+        # pip lists the environment's settings first, and they take precedence.
         lines = reversed(re.findall(r"^[\w:]+\.([\w-]+)=(.*)$", printed, re.MULTILINE))
         settings = {name: ast.literal_eval(text) for name, text in lines}
         secrets = []
@@ -167,7 +167,7 @@ class Containers(Boot):
     def command(self, name, arguments):
         options = run_options(self.services[name], self.secrets, self.volumes)
         run = ("run", "--isolation", "chroot", *options)
-        # buildah has no option for no-new-privileges, and hands it down.
+        # buildah has no option for no-new-privileges, but its children inherit the flag.
         return ("setpriv", "--no-new-privs", *self._workshop.command(*run, self._container, "--", *arguments))
 
     def up(self, name):
@@ -262,7 +262,7 @@ def confine(folder, arguments):
     finally:
         process.kill()
         process.wait()
-        # Who is still dying may write once more.
+        # A process that is still exiting may write once more.
         for _ in range(100):
             for each in unwanted:
                 shutil.rmtree(each, ignore_errors=True)

@@ -31,7 +31,7 @@ VICTIMS = {
     "Refresh": (*SERVERS, *MAIN),
     "Recovery": (*SERVERS, *NEW_MAIN, "erin", "service"),
 }
-# Of a stack that finds out soon who is gone, and whose Postgres may be killed too.
+# Settings for a stack that detects dead processes quickly and has its own Postgres to kill.
 SETTINGS: dict[str, Any] = {
     "own_postgres": True,
     "in_postgres": ("carol",),
@@ -97,7 +97,8 @@ class KillMatrix:
                 require(cell, gate.hit.wait(60), "the request never came to this phase")
                 self._wait_for_phase(cell, request_id)
             self._kill(cell.victim)
-            if gate is not None and cell.victim != "postgres":  # which could not be asked, nor move
+            # A dead Postgres can neither be queried nor change.
+            if gate is not None and cell.victim != "postgres":
                 require(cell, self._phase_now(request_id, cell.phase), "the request moved on before the kill")
             self._restart(cell.victim)
         request = self._stack.finished(vault_id, request_id)
@@ -105,12 +106,12 @@ class KillMatrix:
             require(cell, bool(request["state_reason"]), "it failed and does not say why")
         return self._judge(cell, request, vault_id, group_id, before, keys)
 
-    # one cell, step by step
+    # The steps of one cell.
 
     def _prepare(self, cell: Cell) -> tuple[str, str]:
         """Return the ids of a vault and its Main group, ready to be refreshed or recovered."""
         if cell.type == "Refresh" and self._refreshed is not None:
-            return self._refreshed  # whichever epoch the last cell left is what this one begins with
+            return self._refreshed  # this cell starts from the epoch that the last cell left
         self._made += 1
         vault_id, main = self._stack.main_key(f"{cell.type} {self._made}", MAIN)
         if cell.type == "Refresh":
@@ -175,7 +176,7 @@ class KillMatrix:
             f"{request['state']}, epoch {after}",
         )
         self._members_agree(cell, vault_id, group_id)
-        # The proof that the shares are good: deal from them once more.
+        # Prove that the shares work by dealing from them once more.
         if after > before or cell.type == "Refresh":
             again = self._stack.finished(vault_id, self._stack.native(vault_id, "Refresh", group_id))
             require(cell, again["status"] == "Success", f"the shares do not work: {again['state_reason']}")
@@ -266,7 +267,7 @@ def main() -> int:
     if outcomes:
         print(f"\n{table(outcomes)}")
         print("new, old: the epoch that is usable afterwards. BROKEN: neither, or another promise.")
-    from tests.campaigns import kill_signing  # which takes what is above
+    from tests.campaigns import kill_signing  # imported here because it imports this module
 
     victims = tuple(each for each in kill_signing.VICTIMS if options.only in f"Sign/{each}")
     unsigned = kill_signing.campaign(victims, lambda line: print(line, flush=True)) if victims else 0

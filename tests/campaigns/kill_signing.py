@@ -1,8 +1,9 @@
-"""kill -9 of each process while callers ask for signatures.
+"""The signing cases of the kill matrix: kill -9 of each process while API clients request signatures.
 
-Nothing stands still here: nodes hear by their streams, and a kill meets requests in every step. Each request
-must end signed once, or with a reason where a node was killed; and afterwards the vault still signs. The site
-has two web processes, and the victim `web` is the busier one: the other has to complete its requests.
+No request is held back here. Nodes receive events by their streams, so a kill hits requests in every phase.
+Each request must be signed exactly once, or fail with a reason if a node was killed, and afterwards the vault
+must still sign. The coordinator has two web processes. The victim `web` is the busier process, and the other
+process must complete its requests.
 """
 
 import os
@@ -32,7 +33,7 @@ _ASKED = "SELECT count(*) FROM tss_tssrequest WHERE intent LIKE %s"
 
 
 class Callers:
-    """Several callers who ask for one signature after the other. asked: message -> scheme."""
+    """API clients that request one signature after another. `asked` maps each message to its scheme."""
 
     def __init__(self, stack: Stack, vault_id: str, name: str) -> None:
         self._stack = stack
@@ -53,7 +54,7 @@ class Callers:
             try:
                 self.answered[self.ask(message, scheme)] = message
             except (ApiError, Unreachable, OSError, RuntimeError):
-                self._stop.wait(0.2)  # the site is away; what became of this one the rows say
+                self._stop.wait(0.2)  # the coordinator is down; the database will show the result
 
     def ask(self, message: str, scheme: str) -> str:
         items = [{"message": message.encode().hex(), "path": "m/0/1"}]
@@ -69,7 +70,9 @@ class Callers:
 
 
 def kill_while_signing(stack: Stack, vault_id: str, victim: str) -> str:
-    """What became of the requests. Raises AssertionError."""
+    """Kill the victim under load, and return a summary of the requests. Raise AssertionError if a check
+    fails.
+    """
     callers = Callers(stack, vault_id, f"{victim} {time.time_ns()}")
     try:
         time.sleep(_BEFORE_S)
@@ -89,7 +92,7 @@ def kill_while_signing(stack: Stack, vault_id: str, victim: str) -> str:
         assert made == 1 or (made == 0 and message not in known), f"{victim}: {message} was made {made} times"
     signed = sum(_is_signed(stack, each, callers) for each in callers.answered)
     assert signed, f"{victim}: nothing was signed"
-    # Only a node loses its sessions; with all the others the rows say how it goes on.
+    # Only a node loses sessions when it is killed. Every other process continues from the database.
     assert victim in MAIN or signed == len(callers.answered), f"{victim}: only {signed} were signed"
     last = stack.finished(vault_id, callers.ask("after all", "ecdsa"))
     assert last["status"] == "Success", last["state_reason"]
@@ -130,13 +133,13 @@ def _kill(stack: Stack, victim: str) -> None:
 
 def _restart(stack: Stack, victim: str) -> None:
     if victim == "web":
-        return  # the server starts another by itself
+        return  # the server restarts it automatically
     server = getattr(stack, victim, None) if victim in ("redis", "postgres") else None
     server.start() if server else stack.restart(process_of(victim))
 
 
 def campaign(victims: tuple[str, ...], say: Callable[[str], None]) -> int:
-    """How many kills broke something."""
+    """Run the case for each victim, and return the number of failures."""
     broken = 0
     settings = SETTINGS | {"proxied": False, "web_processes": 2, "API_RATE": "100000", "API_BURST": "100000"}
     with (

@@ -19,14 +19,14 @@ from tests.live.stack import Stack
 from tests.services.clocks import Clock
 
 MAIN, IN_POSTGRES, HELD = ["alice", "bob", "carol"], "carol", "bob"
-# Workers have the machine's own: the library delays each of their tasks by seconds.
+# The workers use the real clock, because libfaketime delays each of their tasks by seconds.
 WEB, DATABASE, REDIS, BEAT = Clock(), Clock(), Clock(), Clock()
 SETTINGS: dict[str, Any] = {
     "own_postgres": True,
     "in_postgres": (IN_POSTGRES,),
     "clocks": {"site": WEB, "postgres": DATABASE, "redis": REDIS, "sweeper": BEAT},
 }
-# A clock that was set is read within a second; a sweep comes every two.
+# A clock change takes effect within a second, and a sweep runs every two seconds.
 _SETTLE_S = 4.0
 
 
@@ -101,7 +101,7 @@ class _Machines:
         self._refreshes()
         return "nodes and /readyz name the clock; goes on when it is right"
 
-    # what every case looks at
+    # Checks that the cases share.
 
     def ready(self) -> tuple[int, dict[str, str]]:
         answer = urllib3.request("GET", f"{self._stack.site_url}/readyz?jobs=1", timeout=30)
@@ -112,7 +112,7 @@ class _Machines:
 
     def _with_sweeps(self, clock: Clock, seconds: int) -> str:
         with set_by(clock, seconds):
-            # Older than any that was made before the clock was set.
+            # Wait until the clock change has taken effect, then drop the heartbeats from before it.
             time.sleep(_SETTLE_S)
             self._stack.flush_redis()
             self._is_well()

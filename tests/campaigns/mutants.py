@@ -36,7 +36,7 @@ from tests.campaigns.settled import entries_for, may_survive, settle, stands_for
 from tests.campaigns.trials import Record, cover_of
 from tests.services import ServiceError, provide_postgres, provide_redis
 
-# Modules in a folder, and the files test_*.py in a folder below tests/ that hold them.
+# Each entry pairs modules in a folder with the test_*.py files, in a folder below tests/, that cover them.
 _HELD = (
     (
         (
@@ -212,7 +212,7 @@ def _try_all(modules: list[str], until: float, choice: list[str]) -> list[str]:
         env = os.environ | {
             "DATABASE_URL": stack.enter_context(provide_postgres()).url,
             "REDIS_URL": stack.enter_context(provide_redis()).url,
-            # Nobody shall find the bytecode of a broken module in the checkout.
+            # The bytecode of a mutated module must not be left in the checkout.
             "PYTHONDONTWRITEBYTECODE": "1",
         }
         for held, tests in HELD:
@@ -233,7 +233,7 @@ def _covered(modules: list[str]) -> Iterator[Path]:
     namespace.
     """
     with tempfile.TemporaryDirectory(prefix="quorate-") as folder, contextlib.ExitStack() as mounts:
-        # What runs as another user reads it too.
+        # Processes that run as another user must be able to read it.
         os.chmod(folder, 0o755)  # noqa: S103
         for module in modules:
             cover, place = cover_of(module, Path(folder)), str(ROOT / module)
@@ -255,7 +255,7 @@ def _try(
         *tests,
     ]
     done = subprocess.run(command, cwd=ROOT, env=env, stdin=subprocess.DEVNULL, check=False)
-    return done.returncode in (0, 5)  # 5: `-k` leaves none
+    return done.returncode in (0, 5)  # 5: `-k` selected no test
 
 
 def _report(modules: list[str]) -> int:

@@ -33,7 +33,7 @@ class Change(NamedTuple):
 
 
 _OFF_BY_ONE = {"Lt_LtE", "LtE_Lt", "Gt_GtE", "GtE_Gt"}
-# Who reads a log decides nothing.
+# Calls that only log or print decide nothing, so they are not removed.
 _SAYS_ONLY = {"log", "print"}
 
 
@@ -64,7 +64,7 @@ def part_dropped(node: NodeOrLeaf) -> Iterator[Change]:
     Comparisons with None stay. Without them the check raises an error, which lets nothing through either.
     """
     if node.type in ("or_test", "and_test"):
-        # Without a part `a or b` holds less often, `a and b` more often.
+        # Dropping an operand makes `a or b` true less often, and `a and b` true more often.
         seen_in = _guarded_by(node) if node.type == "or_test" else None
         for change in _dropped(node, lambda part: not _is_about_none(part)):
             yield change._replace(seen_in=seen_in)
@@ -155,7 +155,7 @@ def mutants(code: str) -> list[Mutant]:
 
 
 Nodes = list[tuple[NodeOrLeaf, str]]
-# Node, function, where it is seen, and the module.
+# The node, its function's name, the block in which the change is visible, and the mutated module.
 Broken = tuple[NodeOrLeaf, str, NodeOrLeaf | None, str | None]
 
 

@@ -131,7 +131,7 @@ def released(version: str) -> Program:
                 )
             extract(Path(draft, "tree.tar"), Path(draft, "tree"))
             Path(draft, "tree").rename(folder)
-    # 0.1.0 needs its tests' packages too: what it lists for its programs alone starts no Celery worker.
+    # 0.1.0 needs its test dependencies too, because its runtime dependencies cannot start a Celery worker.
     lock = "dev" if version == "0.1.0" else "run"
     make = f'. bin/_common.sh && bootstrap "$PWD" {lock}'
     made = subprocess.run(("sh", "-c", make), cwd=folder, check=False)
@@ -393,7 +393,7 @@ def on_postgres(folder: Path) -> Iterator[Installation]:
 def extract(archive: Path, folder: Path) -> None:
     """Extract a trusted archive that this project made."""
     with tarfile.open(archive) as packed:
-        # Debian 12 has Python 3.11.2, before filters came.
+        # Debian 12 has Python 3.11.2, which has no extraction filters.
         packed.extraction_filter = getattr(tarfile, "tar_filter", None)
         packed.extractall(folder)  # noqa: S202
 

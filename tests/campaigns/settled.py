@@ -56,7 +56,7 @@ def settle(module: str, functions: Mapping[str, str], results: Mapping[str, str]
     ]
     kept = {**_read(), module: " ".join(sorted(digests))}
     some = {name: known for name, known in kept.items() if known}
-    # Another campaign may read it at any moment.
+    # Replace the file atomically, because another campaign may read it at any moment.
     written = SETTLED.with_suffix(f".{os.getpid()}")
     written.write_text(json.dumps(some, indent=0, sort_keys=True) + "\n")
     written.replace(SETTLED)

@@ -65,7 +65,7 @@ class Record:
         self.functions: dict[str, str] = head["functions"]
         here = {change for change, *_ in tried}
         elsewhere = settled(module, self.functions)
-        # More tests catch no fewer.
+        # A caught mutant stays caught when tests are added.
         self.results: dict[str, str] = {each: elsewhere[each] for each in elsewhere if each not in here} | {
             change: caught_by
             for change, caught_by, seen_with, _ in tried
@@ -82,7 +82,7 @@ class Record:
 
 
 def _functions_of(module: str) -> dict[str, str]:
-    # Here, as whoever reads the Record of a module that has not changed needs no cosmic-ray.
+    # Imported here, so that reading the record of an unchanged module does not need cosmic-ray.
     from tests.campaigns.mutations import mutants
 
     found = mutants((ROOT / module).read_text())
@@ -121,7 +121,7 @@ class Module:
         self.name, self.source = name, (ROOT / name).read_text()
         self.place = name.removesuffix(".py").replace("/", ".")
         self.answers: list[Any] = []
-        with contextlib.suppress(ImportError, TypeError):  # a program that tests start
+        with contextlib.suppress(ImportError, TypeError):  # it may be a program that tests only start
             importlib.import_module(self.place)
         self.cover, self.functions = cover_of(name, options.covers), Functions(ROOT / name)
         self.record = Record(name, options.records, tests, quick=options.quick)
@@ -201,10 +201,10 @@ def pytest_runtestloop(session: pytest.Session) -> bool:
             able = [each for each in reached if (module.name, mutant.seen_at) in each.places]
             if not able and entered[module.name].isdisjoint(module.function_at(mutant.line)):
                 able = list(reached)  # it runs in processes that tests start, or not at all
-            # Who noticed the change before this one, or many others, may well notice it too.
+            # A test that caught the previous mutant, or many others, is likely to catch this mutant too.
             able.sort(key=lambda each: (each.name != caught_by, each.seconds / (1 + catches[each.name])))
             first = _unlike(able, module, mutant.line)
-            # What may survive is not worth all the others.
+            # A mutant that may survive is not worth running all the other tests.
             few = options.quick or mutant.change in module.may_survive
             able = first if few else sorted(able, key=lambda each: each not in first)
             print(f"\n{module.name}:{mutant.line} {mutant.change}", flush=True)
@@ -322,7 +322,7 @@ def _settle() -> None:
     SyncToAsync.single_thread_executor = ThreadPoolExecutor(max_workers=1)
     threads.EXECUTOR.shutdown()
     threads.EXECUTOR = ThreadPoolExecutor(max_workers=16)
-    # Else each fork would copy the pages of all objects in its first collection.
+    # Otherwise each fork would copy the pages of all objects in its first garbage collection.
     gc.collect()
     gc.freeze()
 
@@ -341,11 +341,11 @@ def _in_a_fork(
     child = os.fork()
     if child == 0:
         try:
-            os.setpgid(0, 0)  # with all that its tests start
+            os.setpgid(0, 0)  # one group for all processes that its tests start
             nowhere = os.open(os.devnull, os.O_WRONLY)
             os.dup2(nowhere, 1)
             os.dup2(nowhere, 2)
-            # To show where a test failed takes longer than most tests.
+            # Formatting a traceback takes longer than most tests.
             session.config.option.tbstyle = "no"
             if mutant:
                 module.functions.become(code)
@@ -398,7 +398,8 @@ def _with_probes(module: Module) -> str:
                         node, name, [each for statement in block for each in (probe(statement), statement)]
                     )
             if isinstance(node, ast.FunctionDef):
-                # As an error may leave it at any line, also of what it calls.
+                # Record exceptions too, because they can leave the function at any line, also from its
+                # callees.
                 left = f"{_PROBE}(({_left(module.name, node.lineno)!r}, error.__traceback__.tb_lineno))"
                 told = ast.parse(f"try: pass\nexcept BaseException as error:\n {left}\n raise").body[0]
                 assert isinstance(told, ast.Try)
@@ -425,7 +426,7 @@ class Functions:
         codes = self._codes(file.read_text())
         self._free = {name: code.co_freevars for (name, _), code in codes.items() if code.co_freevars}
         names = {(code.co_qualname, code.co_firstlineno): name for name, code in codes.items()}
-        # conftest.py has frozen what collecting made, and the collector does not list that.
+        # conftest.py froze the objects from test collection, and the collector does not list frozen objects.
         gc.unfreeze()
         mine = [each for each in gc.get_objects() if isinstance(each, FunctionType)]
         named = ((each, (each.__code__.co_qualname, each.__code__.co_firstlineno)) for each in mine)
@@ -441,14 +442,14 @@ class Functions:
         """
         codes = self._codes(source)
         for function, name in self._functions:
-            if name in codes:  # nobody gets to a function that stands behind `if False:`
+            if name in codes:  # a function under `if False:` is not compiled, and is unreachable
                 function.__code__ = codes[name]
 
     def _codes(self, source: str) -> dict[tuple[str, int], CodeType]:
         """Return the code objects by name and by position among functions of that name."""
         tree = ast.parse(source)
         for name, function in _functions_in(tree):
-            # A function keeps the variables from around it: what it was made with has no others.
+            # Keep every free variable referenced, because new code must fit the function's existing closure.
             function.body[:0] = [ast.parse(f"if 0: {each}").body[0] for each in self._free.get(name, ())]
         code = compile(tree, self._file, "exec", dont_inherit=True)
         seen: dict[str, int] = {}

@@ -93,7 +93,7 @@ class Upgrade:
     def the_nodes_follow(self) -> None:
         """alice's node new, then bob's: the same with mixed quorums"""
         self._start(TODAY, "alice")
-        # With the secrets that both made when both were old.
+        # This uses the pairwise secrets that both nodes made before the upgrade.
         self._sign(self._released_ecdsa, "alice", "bob")
         self._all_of_it("one new node", self._released_ecdsa)
         self._sign(self._released_ecdsa, "alice", "bob")

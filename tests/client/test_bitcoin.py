@@ -63,7 +63,7 @@ def command(
 
 
 def approving(world: World) -> Callable[[Callable[[], httpx2.Response]], httpx2.Response]:
-    """A call after which the nodes sign what it asked for."""
+    """Return a fault hook that lets the nodes sign whatever the next HTTP request asks for."""
 
     def call(site: Callable[[], httpx2.Response]) -> httpx2.Response:
         answer = site()

@@ -30,7 +30,7 @@ PAYMENT = {
 
 
 def lost(site: Any) -> httpx2.Response:
-    """The site acted, and the connection broke."""
+    """Let the coordinator handle the request, and then break the connection."""
     site()
     raise httpx2.ReadError("gone")
 

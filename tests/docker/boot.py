@@ -25,7 +25,7 @@ class Boot:
     local.
     """
 
-    #: How long a service may take to be what others wait for.
+    #: The number of seconds that a service may take to become ready.
     patience_s = 90.0
 
     def __init__(self, folder, port):
@@ -105,7 +105,7 @@ class Boot:
         for name in order:
             self.up(name)
             if name == "demo-setup":
-                # So that the nodes find one at their first call.
+                # Create a checkpoint, so that the nodes find it in their first sync.
                 self.succeed("site", "quorate", "manage", "audit", "checkpoint")
         self._set_up_service_signer()
         self.up("service-signer")

@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 
 class Machine(Boot):
-    """The services as processes of this machine."""
+    """A runner that starts the services as local processes."""
 
     def __init__(self, folder, postgres, redis):
         super().__init__(folder, free_port())

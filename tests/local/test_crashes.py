@@ -53,7 +53,7 @@ def refresh_with_a_crash(
 
 
 def successors(group: list[Holder], keys: list[LocalKey]) -> list[LocalKey]:
-    """What each holder has that was made from its key."""
+    """Return the keys that each holder has derived from its key."""
     return [
         found
         for holder, key in zip(group, keys, strict=True)

@@ -48,7 +48,9 @@ def standing() -> Ceremony:
 
 
 class Places:
-    """Where a version's fields begin, with two signers; factor and product: the second item's."""
+    """The offsets of a protocol version's fields with two signers. `factor` and `product` are the second
+    item's.
+    """
 
     def __init__(self, protocol: str) -> None:
         version = VERSIONS[protocol]
@@ -142,7 +144,7 @@ def test_r31_after_a_failed_check_there_is_no_second_try() -> None:
 
 
 def announces_two_things(protocol: str) -> tuple[SigningSession, ProtocolAbort]:
-    """Signer 2 of three commits to other nonce points before signer 3, and signs that where it has to."""
+    """Let signer 2 of 3 commit to different nonce points towards signer 3, with valid signatures."""
     running = session(signers=(1, 2, 3), protocol=protocol)
 
     def tamper(number: int, sender: int, receiver: int, body: bytes) -> bytes:

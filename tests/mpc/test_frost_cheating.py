@@ -69,7 +69,7 @@ def blame(session: SigningSession, number: int) -> set[tuple[type[ProtocolAbort]
 
 
 def flips(body: bytes) -> Sequence[bytes]:
-    """The body with one bit of each byte flipped, and with another length."""
+    """Return variants of the body with one flipped bit, and variants with another length."""
     flipped = [body[:at] + bytes([body[at] ^ 1 << at % 8]) + body[at + 1 :] for at in range(0, len(body), 3)]
     return [*flipped, body[:-1], body + b"\x00", b""]
 

@@ -26,7 +26,7 @@ def running(number: int) -> Ceremony:
 
 
 def fit(sender: Pair, receiver: Pair) -> bool:
-    """Has `receiver` the seed of each of its choices, as `sender` knows them?"""
+    """Return whether `receiver` has the seed for each of its choices, as `sender` knows them."""
     both = zip(sender.offered.zeros, sender.offered.ones, strict=True)
     bits = unpack(receiver.chosen.choices).tolist()
     return receiver.chosen.seeds == tuple(pair[bit] for pair, bit in zip(both, bits, strict=True))

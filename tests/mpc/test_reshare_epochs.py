@@ -43,7 +43,7 @@ def assert_exactly_t_shares_are_the_key(ceremony: Ceremony) -> None:
 
 
 def assert_mixtures_are_nothing(old: Ceremony, new: Ceremony) -> int:
-    """Every mixture of the two sets that has fewer than t shares of each; how many there were."""
+    """Check every mix of the two sets with fewer than t shares of each, and return how many there were."""
     count = 0
     wanted = max(old.context.threshold, new.context.threshold)
     for from_new in range(1, min(wanted, new.context.threshold)):
@@ -97,7 +97,7 @@ def test_41_a_stale_share_does_not_fit_the_statement_of_the_new_epoch() -> None:
 
 @dataclass
 class Key:
-    """A key's life: the sets in use by group, those superseded, and every certificate."""
+    """The history of a key: its active sets by group, its superseded sets, and every certificate."""
 
     draw: random.Random
     groups: dict[str, Ceremony] = field(default_factory=dict)

@@ -11,7 +11,7 @@ from product import ROOT
 
 FOLDERS = {"quorate": ROOT, "quorate-signer": ROOT / "signers", "quorate-client": ROOT / "client"}
 LOCKS = {"quorate": "run.txt", "quorate-signer": "signer.txt"}
-# What pip installs from.
+# The kinds of source that pip can install from.
 SOURCES = ("path", "wheel", "sdist", "git")
 
 

@@ -93,7 +93,7 @@ def test_a_site_runs_from_any_folder(tmp_path):
 
 
 def ready(port):
-    """Whether the site answers, and its worker and beat are alive."""
+    """Return whether the coordinator responds and its worker and beat are alive."""
     url = f"http://127.0.0.1:{port}/readyz?jobs=1"
     try:
         return urllib3.request("GET", url, headers={"Host": "localhost"}, retries=False).status == 200

@@ -82,7 +82,7 @@ def demo(tmp_path_factory):
 
 
 def take_part(demo, name, node, folder):
-    """A key of alice, whose node belongs to the demo, and of a holder who has the node's package alone."""
+    """Generate a key between the demo's alice and a holder who has only the signer package."""
     zoe = (node / "quorate-signer", "--state", folder / "zoe")
     organisation = json.loads((demo.state / "setup.json").read_text())["organisation_id"]
     code = demo.manage("create_enrolment_code", "--organisation", organisation, "--name", name)["code"]

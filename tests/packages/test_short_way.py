@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.campaign, pytest.mark.timeout(1200)]
 
 
 def installed(program, folder):
-    """The command that the documented line makes."""
+    """Run the documented installation line, and return the command that it installs."""
     lines = [line for line in numbered() if "pipx install" in line]
     (line,) = [each for each in lines if ("signers" in each) == (program == "quorate-signer")]
     programs.pipx()

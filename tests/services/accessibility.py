@@ -8,7 +8,7 @@ from pathlib import Path
 from playwright.sync_api import Page
 
 _AXE = resources.files("axe_playwright_python").joinpath("axe.min.js").read_text()
-# Its rules for WCAG 2.2 AA, and what it calls good practice.
+# Runs axe-core's rules for WCAG 2.2 AA and its best practices.
 _RUN = """async (rules) => {
   const { violations } = await axe.run(document, {
     resultTypes: ["violations"],

@@ -28,15 +28,15 @@ _ARGUMENTS = (
 )
 DESKTOP: ViewportSize = {"width": 1280, "height": 900}
 PHONE: ViewportSize = {"width": 390, "height": 844}
-# Not in git: what the pages looked like in the last run.
+# The screenshots of the last run. They are not in git.
 SCREENSHOTS = ROOT / "var" / "screenshots"
 # Rules of axe-core that depend on width and colours.
 _BY_LOOKS = ("color-contrast", "scrollable-region-focusable", "target-size")
-# What a template shows of a value that was not meant for people.
+# Matches Python values and template syntax that leaked into a page.
 NO_WORDS = re.compile(
     r".{0,40}(?:\bobject at 0x|<[A-Z]\w+: |\bNone\b(?! [a-z])|\{\{|\{%|\bUUID\(|\bdatetime\.).{0,40}"
 )
-# Reports to the test what the policy forbade, on this and every later document of the page.
+# Reports CSP violations to the test, for every document that the page loads.
 _WATCH = """
 document.addEventListener("securitypolicyviolation", (event) => window.reportViolation(
   `${event.violatedDirective} ${event.blockedURI} ${event.sourceFile}:${event.lineNumber}`));

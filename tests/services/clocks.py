@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.services import programs
 
-# Python sleeps until a time of the monotonic clock, of which the library makes an error.
+# Python sleeps until a time on the monotonic clock, which fails under libfaketime.
 _SLEEP = "import select, time\ntime.sleep = lambda seconds: select.select([], [], [], seconds) and None\n"
 
 
@@ -32,7 +32,8 @@ class Clock:
     def environment(self) -> dict[str, str]:
         """The environment variables that make a process use this clock."""
         return {
-            # The C library's own malloc: that of Redis asks for the time before there is one, and hangs.
+            # Preload libc for its malloc. The malloc of Redis reads the time before libfaketime is ready, and
+            # hangs.
             "LD_PRELOAD": f"{programs.faketime()}:libc.so.6",
             "FAKETIME_TIMESTAMP_FILE": str(self._file),
             "FAKETIME_CACHE_DURATION": "1",

@@ -25,7 +25,7 @@ def main() -> int:
     parser.add_argument("--user", help="run the server as this user (needs root)")
     parser.add_argument("command", nargs=argparse.REMAINDER)
     options = parser.parse_args()
-    # Ctrl-C goes to the user's whole process group; the server must stay until its user has finished.
+    # Ctrl-C goes to the whole process group, but the server must stay until the parent has finished.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     server: subprocess.Popen[bytes] | None = None

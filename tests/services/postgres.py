@@ -17,18 +17,18 @@ from tests.services.server import Server, ServiceError, free_port, private_folde
 
 SETTINGS = {
     "listen_addresses": "127.0.0.1",
-    # Only the address in `url` leads here: no socket files in shared folders.
+    # The server is reachable only through `url`, with no socket files in shared folders.
     "unix_socket_directories": "",
     "max_connections": "300",
     "shared_buffers": "128MB",
 }
-# A test database does not outlive its machine, so nothing need reach the disk; transactions, locks and what a
-# killed client leaves behind are the same. Benchmarks ask for `durable`.
+# A test database is temporary, so nothing needs to reach the disk. Transactions, locks and the effects of a
+# killed client stay the same. Benchmarks use `durable`.
 NOT_DURABLE = {
     "fsync": "off",
     "full_page_writes": "off",
     "synchronous_commit": "off",
-    # To compile a query takes longer than to run it on the few rows of a test.
+    # JIT compilation takes longer than running a query on the few rows of a test.
     "jit": "off",
     "max_wal_size": "4GB",
     "checkpoint_timeout": "1h",
@@ -65,7 +65,7 @@ class Postgres(Server):
     def ping(self) -> None:
         """Request a session. A server that is still starting responds with error 57P03."""
         with socket.create_connection(("127.0.0.1", self.port), timeout=5) as connection:
-            # StartupMessage of protocol 3.0; the answer of a ready server asks for the password (R).
+            # Send the StartupMessage of protocol 3.0. A ready server responds by asking for the password (R).
             body = struct.pack("!i", 3 << 16) + b"user\0quorate\0\0"
             connection.sendall(struct.pack("!i", len(body) + 4) + body)
             if connection.recv(1) != b"R":

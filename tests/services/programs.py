@@ -138,11 +138,11 @@ def _find(program: str, root: Path) -> Programs | None:
     """
     debian = sorted((root / "usr/lib/postgresql").glob("*/bin"), key=_version, reverse=True)
     path = [Path(folder) for folder in os.environ.get("PATH", "").split(":")] if root == Path("/") else []
-    # Not Debian's script of the same name, which looks for the browser below / only.
+    # Prefer the real binary to Debian's wrapper script, which works only when it is installed below /.
     browser = [root / "usr/lib/chromium"] if program == "chromium" else []
     for folder in [*browser, *path, *debian, root / "usr/bin", root / "usr/sbin"]:
         if os.access(folder / program, os.X_OK):
-            # A link into Debian's tree: its neighbours (initdb) are where it points to.
+            # postgres may be a symlink into Debian's tree, and initdb is next to its target.
             real = (folder / program).resolve().parent if program == "postgres" else folder
             return Programs(real, () if root == Path("/") else _libraries(root))
     return None

@@ -22,7 +22,7 @@ class Redis(Server):
         super().__init__(port, folder)
         self._clock = clock
         self._password = secrets.token_hex(16)
-        # In a file, because everybody sees a command line.
+        # The password goes into a file, because every user can see a command line.
         configuration = folder / "redis.conf"
         configuration.touch(mode=0o600)
         configuration.write_text(

@@ -32,7 +32,7 @@ class Server:
 
     name = "server"
     stop_signal = 15
-    #: Another user than root to run as, for a server that refuses root.
+    #: The user to run as, for a server that refuses to run as root.
     user: str | None = None
 
     def __init__(self, port: int, folder: Path) -> None:

@@ -16,6 +16,6 @@ def check_units(folder, runtime, manager="--system"):
         check=False,
         env=analyze.environment() | {"XDG_RUNTIME_DIR": str(runtime)},
     )
-    # It also warns of units of this machine.
+    # Other warnings may concern this machine's own units.
     assert "quorate" not in done.stderr, done.stderr
     assert done.returncode == 0, done.stderr

@@ -12,7 +12,8 @@ from wire.envelope import Envelope
 
 Answers = dict[str, Any]
 EVERY_ROUND = range(ROUNDS)
-# From here on a node is bound by its `prepared` signature: unsigned bytes do not make it leave (R26).
+# From this round on, a node is bound by its `prepared` signature, and unsigned data cannot make it abort
+# (R26).
 BOUND = ROUND_PREPARED
 LAST = ROUNDS - 1
 

@@ -301,7 +301,7 @@ class Lineage:
     def _propose(self, type: str, manifest: Manifest, source: str = "", **fields: Any) -> Proposal:
         dealing = self.sets[source] if source else None
         held = self.sets.get(manifest.group_id)
-        # Changes of the Main group count in the order of this time (R16), and may come in one millisecond.
+        # Main group changes are ordered by this time (R16), and several may be created in one millisecond.
         self._asked_at = not_before = max(now_ms() - 1000, self._asked_at + 1)
         intent = Intent(
             organisation_id=ORGANISATION,

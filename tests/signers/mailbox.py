@@ -192,7 +192,7 @@ class Mailbox:
         self.groups: dict[str, Group] = {}
         # The last set of a group before each change of its holders.
         self.former: list[Group] = []
-        # All final certificates, the oldest first, and what later documents show as decrees.
+        # All final certificates, oldest first, and the governance changes that later documents contain.
         self.certificates: list[bytes] = []
         self.decrees: list[dict[str, Any]] = []
         self.statements: list[SetStatement] = []
@@ -203,7 +203,7 @@ class Mailbox:
         self.tamper: Tamper | None = None
         self.tamper_policies: Tamper | None = None
         self.calls: list[tuple[str, dict[str, Any]]] = []
-        # Sees what each node sends before the mailbox does: a hostile node behind an honest identity.
+        # A hook that changes a node's request before the mailbox sees it, to simulate a hostile node.
         self.forge: Tamper | None = None
 
     def copied(self) -> "Mailbox":
@@ -420,7 +420,7 @@ class Mailbox:
             "messages": [],
             "aborts": [],
             "ended": [],
-            # Who takes part in a ceremony gets its messages first.
+            # A node that is in a ceremony gets that ceremony's messages first.
             "certificates": [] if body["sessions"] else self._missed(node_id, body["epochs"]),
             "passkeys": self._passkeys(node_id, body),
             "errors": errors,

@@ -21,7 +21,7 @@ from signers.store.set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARE
 from wire.intent import RetiredSets
 
 GROUP, OLD = "group", "old"
-# How far a node has spoken in a ceremony.
+# The last message that a node has sent in a ceremony.
 SILENT, HELLO, DEALT, SIGNED_PREPARED, SIGNED_ACTIVATED = range(5)
 
 
@@ -109,7 +109,7 @@ class Model:
             at = self.seen[at]
         return path[::-1]
 
-    # what can happen
+    # State transitions.
 
     def steps(self, world: World) -> Iterator[World]:
         for at, node in enumerate(world):
@@ -129,7 +129,7 @@ class Model:
         others = (other.parts[attempt].spoken for other in self._honest_in(world, attempt))
         everybody = min(others)
         if part.spoken == SILENT:
-            # R20: attempts only rise; R24: a node runs one ceremony of a key, the later one.
+            # Attempt numbers only rise (R20), and a node runs only the latest ceremony of a key (R24).
             if not any(later.spoken for later in node.parts[attempt + 1 :]) and set_rules.may_start(
                 sets, GROUP, 2, fresh=False
             ):
@@ -191,7 +191,7 @@ class Model:
         for each in set_rules.to_erase(sets, GROUP, made.epoch, made.session_id, retires):
             yield node.marked((each,), ERASED)
 
-    # what must never be
+    # Invariants.
 
     def certified(self, world: World, attempt: int) -> bool:
         """Return whether all `activated` signatures exist, so that somebody may have the certificate."""

@@ -14,7 +14,7 @@ from wire.fields import WireError
 
 
 def shown(vault: Lineage, **changes: Any) -> Documents:
-    """What arrives when an honest coordinator sends the documents, or changed ones."""
+    """Return the documents that a node receives from an honest coordinator, with optional changes."""
     vault.decrees = [vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))]
     documents = vault.documents(vault.decide(vault.refresh(), "a"))
     texts = {name: value for name, value in vars(documents).items() if isinstance(value, str)}

@@ -39,7 +39,7 @@ def world(tmp_path: Path) -> World:
 
 
 class Says(Transport):
-    """A coordinator that only shows a checkpoint; remembers what the node told it."""
+    """A coordinator that only sends a checkpoint, and records the node's statement about it."""
 
     def __init__(self, shown: ShownCheckpoint | None) -> None:
         self.shown = shown
@@ -51,7 +51,7 @@ class Says(Transport):
 
 
 def show(world: World, checkpoint: ShownCheckpoint | None) -> Json:
-    """One exchange in which the node is shown it; what the node says in the next one."""
+    """Send the checkpoint in one sync, and return the node's statement from the next sync."""
     node = world.nodes["alice"]
     for each in (checkpoint, None):
         node._transport = says = Says(each)

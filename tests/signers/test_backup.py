@@ -42,7 +42,7 @@ def contents(path: Path, secret: Secret = PASSWORD) -> Contents:
 
 
 def start_from(world: World, name: str, path: Path) -> Node:
-    """The node's folder is gone; a new one comes from the backup alone."""
+    """Delete the node's folder, and restore the node from the backup alone."""
     world.store(name).close()
     shutil.rmtree(world.state(name))
     store = open_store(world.state(name))

@@ -279,7 +279,7 @@ def as_key_file(world: Any, name: str) -> Path:
 
 
 def over_http(world: World, name: str) -> Any:
-    """A server that answers node `name` from the world's mailbox."""
+    """Run an HTTP server that serves node `name` from the world's mailbox."""
     transport = MailboxTransport(world.mailbox, world.node_id(name))
 
     def handle(request: Any, body: bytes) -> None:

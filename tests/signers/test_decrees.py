@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 
 
 def decreed(vault: Lineage, proposal: Proposal) -> None:
-    """The request succeeded; later ones show it."""
+    """Record the governance change as successful, so that later requests include it."""
     vault.decrees.append(vault.decree(proposal))
     if proposal.new_policy is not None:
         vault.policy = proposal.new_policy
@@ -294,7 +294,7 @@ def test_r12_former_holders_decide_nothing(vault: Lineage) -> None:
 
 
 def why_refused(vault: Lineage, name: str, proposal: Proposal) -> str:
-    """The reason behind the code that all bad decrees share."""
+    """Return the message of the `bad_decree` refusal, whose code all invalid governance changes share."""
     with pytest.raises(Refusal) as caught:
         vault.judge(name, proposal)
     assert caught.value.code == "bad_decree"
@@ -367,7 +367,7 @@ def test_r16_an_old_change_of_main_does_not_come_back(vault: Lineage) -> None:
 
 
 def pinned_by(vault: Lineage, giver: str, name: str) -> None:
-    """Node `name` is new: all that it knows is the anchor that `giver` exports."""
+    """Reset node `name`, so that it knows only the anchor that `giver` exports."""
     vault.members[name].store.database.execute("DELETE FROM anchors")
     vault.give_anchor(giver, name)
 

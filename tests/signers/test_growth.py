@@ -22,7 +22,7 @@ RECORD = RequestRecord("", "", "", "", "i" * 100, "", "", "", "", "", ASK, "", "
 
 
 def give_a_past(store: Store) -> None:
-    """Requests that are over, with all that stays of them."""
+    """Fill the store with closed requests and all the rows that they leave."""
     own, now = store.card().node_id, store.now()
     with store.database.transaction():
         for number in range(PAST):

@@ -22,7 +22,7 @@ from wire.envelope import Envelope
 
 
 class Ears(MailboxTransport):
-    """The mailbox, with the call for items alone."""
+    """A mailbox transport that can also submit items without a full sync."""
 
     def hand_in(self, items: dict[str, Any]) -> Answer:
         empty = {"refusals": [], "statements": [], "evidence": [], "epochs": {}, "known": [], "sessions": {}}

@@ -84,14 +84,14 @@ def test_r1_the_services_own_nodes_introduce_nobody() -> None:
 
 
 def forget(vault: Lineage, name: str, *others: str) -> None:
-    """As if the operator had never pinned them."""
+    """Remove the pins, as if the operator had never made them."""
     for other in others:
         sql = "DELETE FROM pins WHERE node_id = ?"
         vault.members[name].store.database.execute(sql, (vault.id(other),))
 
 
 def tell(vault: Lineage, name: str, proposal: Proposal, *by: str) -> None:
-    """The nodes of these have been asked about the request, and what they say of it reaches node `name`."""
+    """Show the request to the nodes in `by`, and deliver their introductions to node `name`."""
     for each in by:
         vault.node(each).introducing.consider(vault.documents(proposal))
         for word in vault.members[each].store.introductions.of(proposal.intent.digest().hex()):

@@ -53,7 +53,7 @@ def card(folder: Path) -> HolderCard:
 
 
 def site(codes: dict[str, str]) -> Callable[[BaseHTTPRequestHandler, bytes], None]:
-    """Enrols as the coordinator does: a code is good for one node, and for that one again."""
+    """Return a handler that enrols like the coordinator: one node may use a code, repeatedly."""
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
         sent = json.loads(body)

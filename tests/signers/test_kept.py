@@ -19,7 +19,7 @@ def database(tmp_path: Path) -> Iterator[Database]:
 
 @pytest.fixture
 def other(database: Database) -> Iterator[Database]:
-    """Of another process."""
+    """Yield a second connection to the database, as another process would have."""
     opened = open_database(database.folder)
     yield opened
     opened.close()

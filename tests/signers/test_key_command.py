@@ -30,7 +30,7 @@ def script(text: str) -> str:
 
 @pytest.fixture
 def keeper(tmp_path: Path) -> str:
-    """A program that gives the key out."""
+    """Return the command of a program that prints the key."""
     path = tmp_path / "my keeper"
     path.write_text(f"#!/bin/sh\necho {KEY}\n")
     path.chmod(0o700)
@@ -89,7 +89,7 @@ def test_a_program_that_does_not_end_is_ended(
 
 
 def alive(group: str) -> bool:
-    """Whether a process of the group runs; one that nobody has asked after (Z) does not."""
+    """Return whether any process of the group is running. Zombies do not count."""
     listed = subprocess.run(["ps", "-eo", "pgid=,stat="], capture_output=True, text=True, check=True).stdout
     return any(own == group and state[0] != "Z" for own, state in map(str.split, listed.splitlines()))
 

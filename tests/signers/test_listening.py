@@ -22,7 +22,7 @@ ENDED.set()
 
 
 class Ears:
-    """What a node does, noted down."""
+    """A stand-in for a node that records what the event loop calls."""
 
     busy = has_more = False
 
@@ -42,7 +42,7 @@ class Ears:
 
 
 def stream(lines: Iterable[str], until: threading.Event) -> Any:
-    """A site that says these lines, and ends the answer then."""
+    """Return a handler that streams these lines and then ends the response."""
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
         assert request.path == STREAM_PATH

@@ -32,7 +32,7 @@ def device() -> Authenticator:
 
 @pytest.fixture
 def guarded(world: World, device: Authenticator) -> World:
-    """Votes of node a need the passkey as well."""
+    """Return a world in which node a's votes also need the passkey."""
     world.nodes["a"].add_passkey(device.credential("blue key"))
     world.nodes["a"].set_method("passkey")
     return world

@@ -27,7 +27,7 @@ class Killed(BaseException):
 
 
 class Mortal:
-    """A node's real database that dies right after (or before) the outermost commits that it is told."""
+    """A node's real database that crashes right after, or right before, selected outermost commits."""
 
     def __init__(self, database: SqliteDatabase, deadly: Callable[[Any], bool], *, before: bool) -> None:
         self._database = database
@@ -54,7 +54,7 @@ class Mortal:
 
 
 class OnceEverywhere:
-    """Deadly is each place of the code that commits, once in each round of a ceremony."""
+    """A selector that crashes at each commit in the code, once in each round of a ceremony."""
 
     def __init__(self) -> None:
         self.seen: set[Any] = set()

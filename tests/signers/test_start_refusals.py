@@ -20,7 +20,7 @@ Answers = dict[str, Any]
 
 
 def started(world: World, change: Callable[[Request], None] | None = None) -> tuple[Request, str]:
-    """Let everybody approve, change what the coordinator holds, start; what node a said."""
+    """Let everybody approve, change the coordinator's data, start, and return node a's refusal."""
     request = world.open_request()
     world.approve(request)
     assert request.ceremonies

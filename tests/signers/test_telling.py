@@ -40,14 +40,14 @@ def device() -> Authenticator:
 
 @pytest.fixture
 def told(world: World, device: Authenticator, phone: Receiver) -> World:
-    """Node a writes to the phone, and its card lists a passkey; its votes need its node alone."""
+    """Return a world in which node a notifies the phone and has a passkey, but votes need only the node."""
     world.nodes["a"].add_passkey(device.credential("blue key"))
     world.nodes["a"].telling.address = f"{phone.url}/{PASSWORD}"
     return world
 
 
 def letter(world: World, phone: Receiver, number: int = 1) -> str:
-    """What has come, once the node knows that it has."""
+    """Return the received notification, once the node has recorded its delivery."""
     world.sync("a")
     world.sync("a")
     text: str = phone.wait(number)[number - 1].body.decode()
@@ -63,7 +63,7 @@ def code_in(text: str) -> str:
 
 
 def give(world: World, request: Request, code: str) -> None:
-    """As the page does, after the passkey's vote."""
+    """Submit the code, as the dashboard does after the passkey vote."""
 
     def with_code(node_id: str, answer: dict[str, Any]) -> None:
         answer["codes"] = [{"digest": request.digest, "code": code}]

@@ -38,7 +38,7 @@ SHOWN, THEFT = safe(USDC_TEXT, TRANSFER), safe(THIEF, b"\xde\xad\xbe\xef", opera
 
 
 def typed(document: dict[str, Any]) -> Batch:
-    """As an honest site makes it."""
+    """Return the batch that an honest coordinator builds for the typed data."""
     payload = Payload("evm-typed", data(document), PATH)
     return completed(Batch("ecdsa", "", (), (payload,)), EXPECTED[0].extended())
 

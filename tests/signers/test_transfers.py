@@ -99,7 +99,7 @@ def test_only_the_main_group_lets_the_keys_go(vault: Lineage) -> None:
 
 
 def package(vault: Lineage, proposal: Proposal, held: HeldSet, *names: str, **changes: Any) -> bytes:
-    """What the site gives out once these holders have sent their messages."""
+    """Return the export package that the coordinator serves once these holders have sent their messages."""
     intent, recipient = proposal.intent, proposal.intent.export
     assert intent.source is not None
     assert recipient is not None

@@ -196,7 +196,7 @@ def test_a_coordinator_that_is_away(identity: Identity) -> None:
 
 
 def raw(*parts: bytes) -> Handler:
-    """An answer as it is on the wire, after which the connection ends."""
+    """Return a handler that writes these raw bytes and then closes the connection."""
 
     def handle(request: BaseHTTPRequestHandler, body: bytes) -> None:
         for part in parts:

@@ -150,7 +150,7 @@ def password(tmp_path: Path) -> Path:
 
 
 def aside(backup: Path) -> Path:
-    """Renamed, for names have seconds; a node's id may have the letter T too."""
+    """Rename the backup, because names have a resolution of one second. A node id may contain a T too."""
     return backup.rename(backup.with_name("T0".join(backup.name.rsplit("T", 1))))
 
 

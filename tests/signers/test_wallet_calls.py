@@ -173,7 +173,7 @@ def test_rules_that_are_none_are_named(tmp_path: Path, before: str, after: str) 
 
 
 class Site(HttpRelay):
-    """A site that says whatever it likes about a room."""
+    """A coordinator that reports any chosen purpose for a room."""
 
     def __init__(self) -> None:
         super().__init__("http://127.0.0.1:1")

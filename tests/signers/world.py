@@ -25,7 +25,7 @@ from wire.policy import VaultPolicy
 
 __all__ = ["DAY", "GROUP", "ORGANISATION", "VAULT", "World", "now_ms"]
 
-# The cheapest that libsodium allows: these tests are not about the cost of guessing.
+# The lowest cost that libsodium allows, because these tests are not about password strength.
 CHEAP = KdfCost(operations=1, memory=8192)
 SECRET = Secret("password", b"correct horse battery")
 

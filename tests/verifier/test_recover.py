@@ -33,7 +33,7 @@ Run = subprocess.CompletedProcess[str]
 
 
 class Desk:
-    """Another machine: the two programs, backups of some holders, and a way to run the one on the others."""
+    """An offline machine with the two programs and the backups of some holders."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder

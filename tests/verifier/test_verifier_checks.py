@@ -235,7 +235,7 @@ def test_p04_r7_one_passkey_under_two_holders_is_found(same: str) -> None:
 
 
 def checked(type: str, changes: dict[str, Any]) -> str:
-    """What does not fit in an intent of this type with these fields, "" for nothing."""
+    """Return the verifier's objection to an intent of this type with these fields, or "" if it has none."""
     asked = intent(type).to_json() | changes
     text = canonical_bytes(asked)
     shown = {"intent": asked, "canonical": text.decode(), "digest": intent_digest(text).hex()}

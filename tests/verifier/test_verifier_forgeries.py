@@ -44,7 +44,7 @@ def another_vault() -> Vault:
 
 
 def signed(statement: Statement) -> Certificate:
-    """By all its participants, as if nothing were wrong."""
+    """Return a certificate for the statement with valid signatures of all its participants."""
     signers = [signer(NAMES[member.node_id]) for member in statement.context.participants]
     prepared = tuple(sign(prepared_message(statement)) for sign in signers)
     activated = tuple(sign(activated_message(statement, prepared)) for sign in signers)

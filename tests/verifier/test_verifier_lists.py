@@ -20,7 +20,7 @@ ALICE = node_id("alice")
 
 
 def listed(chain: str = "eth", type: str = "", **changes: Any) -> Document:
-    """As the site answers it."""
+    """Return an address list as the coordinator's response has it."""
     roots = [ExtendedPublicKey(key.curve, key.root_key, key.chain_code) for key in vault().keys]
     held = next(each for each in vault().groups.values() if each.roster.role == "main")
     attested = {"certificate": b64(held.certificate), "manifest": held.roster.encode().decode()}

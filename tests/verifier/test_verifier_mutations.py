@@ -45,7 +45,7 @@ def notes_of(document: Document, anchor: Any = None) -> list[str]:
 
 
 def real(name: str) -> Document:
-    """A copy that a test may spoil."""
+    """Return a copy of a real request's document, which the test may change."""
     return copy.deepcopy((vault().documents | imported().documents)[name])
 
 

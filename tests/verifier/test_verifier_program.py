@@ -49,7 +49,7 @@ OF_THE_KEY = ("request.json", "--anchor", "anchor.json")
 
 
 def verified(folder: Path, *arguments: str) -> Run:
-    """What the program does there, in this process."""
+    """Run the verifier in this process, with `folder` as the working directory."""
     given, out = [*OF_THE_KEY, *arguments], StringIO()
     with chdir(folder), redirect_stdout(out):
         return Run(given, quorate_verify.main(given), out.getvalue())

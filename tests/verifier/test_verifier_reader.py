@@ -118,7 +118,7 @@ def _fast_hash(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def both(message: bytes, scheme: str, hash: str) -> list[str]:
-    """What they say; fails where they do not agree."""
+    """Decode the message with both decoders, assert that they agree, and return the sentences."""
     found = [reader.say(each) for each in reader.read(scheme, hash, message)]
     assert found == [sentence(each, EMPTY) for each in effects(scheme, hash, message)], message.hex()
     named = [reader.say(each, NAMES) for each in reader.read(scheme, hash, message)]
@@ -162,7 +162,9 @@ def test_functions_are_known_by_the_hash_of_their_names() -> None:
 
 
 def near(message: bytes, places: Iterable[int]) -> Iterator[bytes]:
-    """With one byte more, less or another at each place; others mean much to RLP and to Solana."""
+    """Yield the message with a byte inserted, removed or replaced at each place, using bytes that RLP and
+    Solana treat specially.
+    """
     for at in places:
         yield message[:at] + message[at + 1 :]
         for byte in (b"\0", b"\x80", b"\x81", b"\xb8", b"\xc0", b"\xf8"):
@@ -227,7 +229,7 @@ def test_both_read_the_transactions_of_ethers_alike() -> None:
 
 
 def spoilt(messages: list[bytes]) -> Any:
-    """One of them with a few bytes that are new, gone or others."""
+    """Return a strategy for these messages with a few bytes inserted, removed or replaced."""
 
     def change(message: bytes, at: int, gone: int, new: bytes) -> bytes:
         at %= len(message) + 1
@@ -268,7 +270,7 @@ def test_r34_both_read_any_bytes_alike(message: bytes, form: tuple[str, str]) ->
 
 
 def both_typed(document: Any) -> bool:
-    """Whether they read it; fails where they do not agree."""
+    """Assert that both decoders agree on the document, and return whether they can decode it."""
     given = json.dumps(document).encode()
     try:
         expected: TypedData | None = TypedData.parse(given)
@@ -371,7 +373,7 @@ def test_r34_both_refuse_types_that_no_wallet_has(types: dict[str, Any]) -> None
 
 
 def both_psbt(data: bytes, scheme: str) -> bool:
-    """Whether they read it; fails where they do not agree."""
+    """Assert that both decoders agree on the PSBT, and return whether they can decode it."""
     try:
         expected: DecodedPsbt | None = DecodedPsbt.read(data, ROOT, scheme)
     except Unreadable:

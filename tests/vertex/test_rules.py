@@ -48,7 +48,7 @@ def signing(*path: int, scheme: str = "ecdsa", hash: str = "sha256", tweaked: bo
 
 
 def refused(database: Database, rule: dict[str, Any], sign: Batch, time: int = 0, key: str = "p") -> str:
-    """What the rule says against it, "" where it allows it."""
+    """Return the rule's objection to the signature, or "" if the rule allows it."""
     act = KeyUse("sign", sign.scheme, key, time, sign)
     try:
         enforce_built_in_rule(

@@ -48,7 +48,7 @@ from wire.set_statement import SetStatement
 from wire.transfer import Importer, Recipient
 
 NOW = 1_700_000_000_000
-# Who signs checkpoints of the audit log, and the node that watches it.
+# The key that signs audit log checkpoints, and the key of the node that countersigns them.
 SITE, WITNESS = SigningKey(bytes(range(32))), SigningKey(bytes(range(1, 33)))
 DAY = 24 * 3600 * 1000
 ORGANISATION = "6d3f0c4e-9f43-4c5b-8a6f-6a1f64a6a001"
@@ -58,9 +58,9 @@ GROUPS = {
     "signing": "6d3f0c4e-9f43-4c5b-8a6f-6a1f64a6a005",
     "recovery": "6d3f0c4e-9f43-4c5b-8a6f-6a1f64a6a006",
 }
-# In the policy of the published vectors, which no new type changes.
+# The request types in the policy of the published vectors. New types must not be added.
 _VECTOR_TYPES = (KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY, REFRESH, RESHARE, ROLE_CHANGE, POLICY_CHANGE)
-# The generators: well-formed points that no test can take for a real key.
+# The curve generators, which are valid points that no test can mistake for a real key.
 EXPECTED = (
     ExpectedKey(
         "secp256k1",
@@ -85,7 +85,7 @@ def encryption_key(name: str) -> PrivateKey:
     return PrivateKey(sha256(f"encryption {name}".encode()).digest())
 
 
-@cache  # one intent takes up to sixty
+@cache  # one intent needs up to sixty cards
 def card(name: str, *, kind: str = "api", version: int = 1) -> HolderCard:
     key = signing_key(name)
     unsigned = HolderCard(
@@ -173,7 +173,7 @@ def rosters(type: str) -> tuple[Manifest, Manifest | None]:
     }[type]
 
 
-# One item with everything, one with nothing: the root key itself signs.
+# The first item has a path and a tweak. The second has neither, so the root key signs it.
 BATCH = Batch(
     scheme="bip340",
     hash="sha256",
@@ -191,7 +191,7 @@ def recipient(name: str = "bob", vault_id: str = VAULT) -> Recipient:
 def intent(type: str = KEY_GEN, **changes: Any) -> Intent:
     """Return a well-formed intent of this type. `changes` override its fields."""
     target, source = rosters(type)
-    # What the target group holds before the request: a new one holds nothing.
+    # The share set that the target group holds before the request. A new group holds none.
     before = set_hash(signing_group() if type in (ROLE_CHANGE, SIGN, ERASE) else main_group())
     batch = BATCH if type == SIGN else None
     in_place = type not in (*FIRST_TYPES, KEY_GEN_FROM_KEY_GROUP)

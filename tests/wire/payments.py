@@ -12,7 +12,7 @@ PAYEE = bytes.fromhex("52908400098527886e0f7030069857d2e4169ee7")
 PAYEE_TEXT = "0x52908400098527886E0F7030069857D2E4169EE7"
 
 
-# What a vault may call them.
+# An address book that names these addresses.
 BOOK = Book((Payee("payroll", "chain 1", PAYEE_TEXT),), (Token("chain 1", USDC_TEXT, "USDC", 6),))
 
 

@@ -59,7 +59,7 @@ def safe_message(content: bytes) -> dict[str, Any]:
     return typed("SafeMessage", [{"name": "message", "type": "bytes"}], message, domain=domain)
 
 
-# Of every kind of value.
+# A document with every kind of value.
 SAID = 'a\u202eb\n"\u3164'
 EVERYTHING = typed(
     "All",

@@ -45,7 +45,7 @@ from wire.session import session_context, signing_context
 
 FILE = Path(__file__).resolve().parents[2] / "docs" / "vectors.json"
 DIGEST = intent().digest()
-# Longer bodies are there as their hash.
+# Longer bodies are published as their hash.
 _LONGEST = 2048
 
 
@@ -304,7 +304,7 @@ def _in_order(drawn: Mapping[int, _Drawn]) -> Json:
 
 
 def _only(outgoing: Iterable[Outgoing]) -> bytes:
-    # Of two signers each has one other: one body a round, whether it is for all or for each.
+    # With two signers there is one body per round, whether it is a broadcast or a direct message.
     (each,) = outgoing
     return each.body
 
