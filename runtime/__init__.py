@@ -1,1 +1,1 @@
-"""How processes of the site wait, wake each other and take turns: long polls, workers, leases, rates."""
+"""Process infrastructure of the coordinator: long polls, wake-ups, the task queue, leases and rate limits."""

@@ -1,4 +1,4 @@
-"""Celery's scheduler, which goes on where the clock of its machine was set back."""
+"""A Celery beat scheduler that keeps running when the machine's clock is set back."""
 
 from typing import Any
 
@@ -6,12 +6,14 @@ from celery import beat
 
 
 class Scheduler(beat.Scheduler):
-    """Celery's own would do nothing until the clock shows again what it has shown."""
+    """A scheduler that resets last-run times in the future. Celery's own would wait until the clock caught
+    up.
+    """
 
     def tick(self, *args: Any, **options: Any) -> Any:
         for entry in self.schedule.values():
             if entry.last_run_at and entry.last_run_at > entry.default_now():
                 entry.last_run_at = entry.default_now()
-                # Made anew from the entries.
+                # Celery rebuilds the heap from the entries.
                 self._heap = None
         return super().tick(*args, **options)

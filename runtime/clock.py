@@ -1,6 +1,7 @@
-"""The time that all machines of a site share: the database's. What one writes and another compares is of it.
+"""The database's clock, which is the shared time of all machines of a coordinator.
 
-The clock of the database may itself be set, and a machine may sleep: who judges silence asks `jumped`.
+Use it for every timestamp that one machine writes and another compares. This clock can also be set, and its
+machine can be suspended, so code that detects a timeout should check `jumped` first.
 """
 
 import logging
@@ -16,78 +17,87 @@ from django.utils import timezone
 
 logger = logging.getLogger(__name__)
 
-# Time servers correct small errors all the time. A slow answer says little about the moment.
+# Smaller differences are ignored, because time servers make small corrections all the time.
 TOLERATED_S = 5.0
+# A query that takes longer than this is too imprecise for comparing clocks.
 _SLOW_S = 1.0
 _REPEAT_S = 600.0
 
 
 _lock = threading.Lock()
-# The last look: the shared time, and this process's monotonic clock; the time after the last jump; and when
-# this machine's clock was last said to be wrong.
+# These hold the last sample (database time and monotonic time), the database time just after the last jump,
+# and the monotonic time of the last warning about this machine's clock.
 _seen: tuple[datetime, float] | None = None
 _jumped: datetime | None = None
 _told = -_REPEAT_S
 
 
 def stamp() -> Any:
-    """Now, as part of a statement: an expression where the database has a clock of its own."""
+    """Return the current time for an ORM write or filter: an expression on Postgres, a value on SQLite."""
     return Now() if connection.vendor == "postgresql" else timezone.now()
 
 
 def in_sql() -> tuple[str, list[Any]]:
-    """`stamp` for SQL by hand, with its parameters."""
+    """Return the current time as a fragment of raw SQL and its parameters."""
     if connection.vendor == "postgresql":
         return "STATEMENT_TIMESTAMP()", []
     return "%s", [connection.ops.adapt_datetimefield_value(timezone.now())]
 
 
 def now() -> datetime:
-    """Now, for what Python compares."""
+    """Return the database's current time as a datetime. On Postgres this costs a query."""
     return look()[0]
 
 
 def in_query() -> Any:
-    """`now` as a column of a query, to be asked beside other things."""
+    """Return an expression that selects the current time as an extra column, which saves a round trip."""
     if connection.vendor == "postgresql":
         return Func(function="clock_timestamp", output_field=DateTimeField())
     return Value(timezone.now(), output_field=DateTimeField())
 
 
 def look() -> tuple[datetime, float]:
-    """Now, and how many seconds this machine's clock is ahead of it."""
+    """Return the database's current time, and the seconds by which this machine's clock is ahead of it.
+
+    The offset is 0 if the query was too slow to measure it.
+    """
     began = time.monotonic()
-    own = timezone.now()
-    found = _database_time() if connection.vendor == "postgresql" else own
+    local_time = timezone.now()
+    database_time = _database_time() if connection.vendor == "postgresql" else local_time
     ended = time.monotonic()
     if ended - began > _SLOW_S:
-        return found, 0.0
-    ahead = (own - found).total_seconds()
-    _compare(found, ended, ahead)
-    return found, ahead
+        return database_time, 0.0
+    offset_s = (local_time - database_time).total_seconds()
+    _compare(database_time, ended, offset_s)
+    return database_time, offset_s
 
 
 def _database_time() -> datetime:
     with connection.cursor() as cursor:
         cursor.execute("SELECT clock_timestamp()")
-        found: datetime = cursor.fetchone()[0]
-    return found
+        database_time: datetime = cursor.fetchone()[0]
+    return database_time
 
 
 def jumped(since: datetime) -> bool:
-    """Whether the time that has passed since then is not to be believed, as far as this process has seen."""
+    """Return whether this process has seen the clock jump after `since`, which makes the elapsed time
+    unreliable.
+    """
     return _jumped is not None and since < _jumped
 
 
-def _compare(found: datetime, at: float, ahead: float) -> None:
+def _compare(database_time: datetime, sampled_at: float, offset_s: float) -> None:
+    """Record a sample of the database's clock, and log a warning if it jumped or differs from the local
+    clock.
+    """
     global _seen, _jumped, _told
     with _lock:
         if _seen is not None:
-            seconds = (found - _seen[0]).total_seconds() - (at - _seen[1])
+            seconds = (database_time - _seen[0]).total_seconds() - (sampled_at - _seen[1])
             if abs(seconds) > TOLERATED_S:
                 logger.warning("the database's clock was set, or its machine has slept: %+.0f s", seconds)
-                _jumped = found
-        _seen = (found, at)
-        if abs(ahead) > TOLERATED_S and at - _told > _REPEAT_S:
-            logger.warning("this machine's clock is %+.0f s off the database's: set both right", ahead)
-            _told = at
+                _jumped = database_time
+        _seen = (database_time, sampled_at)
+        if abs(offset_s) > TOLERATED_S and sampled_at - _told > _REPEAT_S:
+            logger.warning("this machine's clock is %+.0f s off the database's: set both right", offset_s)
+            _told = sampled_at

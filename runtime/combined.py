@@ -1,4 +1,4 @@
-"""What several callers ask for at the same time, done in one go."""
+"""A coalescer that combines concurrent async calls into one batch, which runs in a worker thread."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -12,7 +12,7 @@ R = TypeVar("R")
 
 
 class _Queue(Generic[T, R]):
-    """Of one event loop: what waits, and who works on it."""
+    """The calls that are waiting on one event loop, and the task that processes them."""
 
     def __init__(self) -> None:
         self.waiting: list[tuple[T, asyncio.Future[R]]] = []
@@ -20,10 +20,10 @@ class _Queue(Generic[T, R]):
 
 
 class Combined(Generic[T, R]):
-    """Await it: what comes while a thread is at work waits, and is then done together, in one thread.
+    """An async callable that collects the calls that arrive during one batch and runs them as the next batch.
 
-    work: several at once, one answer for each; an exception among them is raised for whom it is. limit: how
-    many it takes.
+    `work` takes up to `limit` items and returns one result for each. A result that is an exception is raised
+    to the caller of that item only.
     """
 
     def __init__(self, work: Callable[[Sequence[T]], Sequence[R | Exception]], limit: int = 64) -> None:
@@ -31,33 +31,35 @@ class Combined(Generic[T, R]):
         self._limit = limit
         self._queues: WeakKeyDictionary[asyncio.AbstractEventLoop, _Queue[T, R]] = WeakKeyDictionary()
 
-    async def __call__(self, what: T) -> R:
+    async def __call__(self, item: T) -> R:
         loop = asyncio.get_running_loop()
         queue = self._queues.setdefault(loop, _Queue())
-        answer: asyncio.Future[R] = loop.create_future()
-        queue.waiting.append((what, answer))
+        future: asyncio.Future[R] = loop.create_future()
+        queue.waiting.append((item, future))
         if queue.worker is None or queue.worker.done():
             queue.worker = loop.create_task(self._go_on(queue))
-        return await answer
+        return await future
 
     async def _go_on(self, queue: _Queue[T, R]) -> None:
+        """Run batches until no call is waiting, and give each caller its result."""
         while queue.waiting:
-            taken, queue.waiting = queue.waiting[: self._limit], queue.waiting[self._limit :]
-            asked = [what for what, _ in taken]
-            answers = await in_thread(lambda asked=asked: self._answers(asked))  # type: ignore[misc]
-            for (_, future), answer in zip(taken, answers, strict=True):
+            batch, queue.waiting = queue.waiting[: self._limit], queue.waiting[self._limit :]
+            items = [item for item, _ in batch]
+            results = await in_thread(lambda items=items: self._answers(items))  # type: ignore[misc]
+            for (_, future), result in zip(batch, results, strict=True):
                 if future.done():
-                    continue  # whoever asked has gone
-                if isinstance(answer, BaseException):
-                    future.set_exception(answer)
+                    continue  # the caller was cancelled
+                if isinstance(result, BaseException):
+                    future.set_exception(result)
                 else:
-                    future.set_result(answer)
+                    future.set_result(result)
 
-    def _answers(self, asked: Sequence[T]) -> Sequence[R | BaseException]:
+    def _answers(self, items: Sequence[T]) -> Sequence[R | BaseException]:
+        """Return one result or exception for each item."""
         try:
-            return self._work(asked)
-        except BaseException as error:  # noqa: BLE001 - whoever asked gets it
-            if len(asked) == 1:
+            return self._work(items)
+        except BaseException as error:  # noqa: BLE001 - the exception is passed to the caller
+            if len(items) == 1:
                 return [error]
-            # One of them may be at fault: the others shall not suffer for it.
-            return [self._answers([each])[0] for each in asked]
+            # One item may have failed the whole batch, so each item is retried alone.
+            return [self._answers([item])[0] for item in items]

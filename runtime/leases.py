@@ -1,4 +1,8 @@
-"""The right to work on a row for a while: claimed by compare-and-swap, fenced against who slept too long."""
+"""Leases, which give one worker the exclusive right to process a row for a limited time.
+
+A lease is claimed by compare-and-swap. A fencing token stops a worker that has stalled from writing after
+another worker has taken over.
+"""
 
 from dataclasses import dataclass
 from datetime import timedelta
@@ -13,14 +17,15 @@ R = TypeVar("R", bound=Leased)
 
 
 class LeaseLost(Exception):
-    """Somebody else took the row over; what the caller was about to write is not to be written."""
+    """Another worker has taken over the row, so the caller must not write its result."""
 
 
 @dataclass
 class Lease(Generic[R]):
-    """The right to work on `row` until `leased_until`; `fence` rises with every claim.
+    """The right to process `row` until its `leased_until`.
 
-    seconds: how long it lasts without a sign of life.
+    `fence` is the fencing token, which increases with every claim. `seconds` is how long the lease lasts
+    unless it is renewed.
     """
 
     row: R
@@ -29,7 +34,10 @@ class Lease(Generic[R]):
 
     @classmethod
     def claim(cls, rows: "QuerySet[R]", *, seconds: float, **changes: Any) -> Self | None:
-        """Take the one row in `rows` if nobody holds it, and write `changes` with it; else None."""
+        """Lease the first free row in `rows` and write `changes` to it in the same UPDATE.
+
+        Returns None if no row is free, or if another worker claimed the row first.
+        """
         row = rows.filter(free()).first()
         if row is None:
             return None
@@ -38,30 +46,30 @@ class Lease(Generic[R]):
         unclaimed = rows.filter(free(), pk=row.pk, fence=row.fence)
         if unclaimed.update(fence=fence, leased_until=end, **changes) != 1:
             return None
-        # Read again: the row may have changed between the two statements.
+        # Reload the row, because it may have changed between the SELECT and the UPDATE.
         row.refresh_from_db()
         return cls(row, fence, seconds)
 
     def hold(self) -> None:
-        """Renew the lease; raise LeaseLost if it was taken over.
+        """Renew the lease. Raises `LeaseLost` if another worker has taken it over.
 
-        A step calls it inside the transaction of each of its writes, so a worker that slept too long cannot
-        write after its successor.
+        Call this inside the transaction of each write, so that a stalled worker cannot write after its
+        successor.
         """
         end = clock.stamp() + timedelta(seconds=self.seconds)
         if self.mine().update(leased_until=end) != 1:
             raise LeaseLost(f"{self.row._meta.label} {self.row.pk}, fence {self.fence}")
 
     def release(self) -> None:
-        """Let others have the row; no effect once it was taken over."""
+        """Release the row for other workers. This does nothing if the lease has been taken over."""
         self.mine().update(leased_until=None)
 
     def mine(self) -> "QuerySet[R]":
-        """The row, as long as the lease is this one."""
+        """Return a queryset that matches the row only while no other worker has claimed it."""
         rows: QuerySet[R] = type(self.row)._default_manager.filter(pk=self.row.pk, fence=self.fence)
         return rows
 
 
 def free() -> Q:
-    """Of rows that nobody works on."""
+    """Return the filter for rows that have no lease or an expired lease."""
     return Q(leased_until__isnull=True) | Q(leased_until__lt=clock.stamp())

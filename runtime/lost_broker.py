@@ -1,7 +1,8 @@
-"""Keeps a worker alive that loses Redis with a task in hand. Celery loads this (CELERY_IMPORTS).
+"""A Celery workaround that keeps a worker alive if it loses Redis during a task. CELERY_IMPORTS loads it.
 
-Kombu would hand the message back, or acknowledge it, over a connection that it has taken apart, and the error
-of that ends the worker. Nothing rests on the message: the sweeper rings again, and a job may come twice.
+Kombu would requeue or acknowledge the message over a connection that it has already torn down, and the
+resulting error stops the worker. Skipping that is safe: the sweeper enqueues lost work again, and running a
+job twice is harmless.
 """
 
 from collections.abc import Callable
@@ -13,6 +14,8 @@ from celery.worker.consumer.connection import Connection
 
 
 class NoHandBack(bootsteps.StartStopStep):
+    """A Celery boot step that disables requeueing, and skips acknowledgements once the connection is gone."""
+
     requires = (Connection,)
 
     def start(self, consumer: Any) -> None:
@@ -22,10 +25,10 @@ class NoHandBack(bootsteps.StartStopStep):
             setattr(channel, name, partial(_while_whole, channel, getattr(channel, name)))
 
 
-def _while_whole(channel: Any, answer: Callable[..., None], *args: Any, **kwargs: Any) -> None:
-    # Kombu's `Connection.collect` leaves a channel without its connection.
+def _while_whole(channel: Any, method: Callable[..., None], *args: Any, **kwargs: Any) -> None:
+    # Kombu's `Connection.collect` detaches the channel from its connection.
     if channel.connection is not None:
-        answer(*args, **kwargs)
+        method(*args, **kwargs)
 
 
 current_app.steps["consumer"].add(NoHandBack)

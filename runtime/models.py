@@ -1,10 +1,10 @@
-"""What a row has that one worker at a time may work on."""
+"""The abstract model for rows that only one worker at a time may process."""
 
 from django.db import models
 
 
 class Leased(models.Model):
-    """Claimed by compare-and-swap on `fence`, held by a lease that a heartbeat renews (runtime.leases)."""
+    """The columns of a lease: its renewable expiry and its fencing token (`runtime.leases`)."""
 
     leased_until = models.DateTimeField(null=True, blank=True)
     fence = models.PositiveIntegerField(default=0)

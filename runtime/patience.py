@@ -1,7 +1,7 @@
-"""A caller that says `Prefer: wait=10` (RFC 7240, 4.3) is answered when what it waits for has happened.
+"""Support for `Prefer: wait=10` (RFC 7240, 4.3), which delays a response until the awaited result is ready.
 
-The view answers as ever, in its thread. Where it says that a better answer is to come, the call waits for
-that without a thread or a connection to the database, and gets the last one when the time is over.
+The view runs as usual in its thread. If it reports that its response is not final, the request waits without
+holding a thread or a database connection. When the time is up, the client gets the latest response.
 """
 
 import logging
@@ -19,13 +19,14 @@ logger = logging.getLogger(__name__)
 HEADER = "Prefer"
 _WAIT = re.compile(r'(?:^|,)\s*wait\s*=\s*"?([0-9]{1,9})"?\s*(?:[,;]|$)', re.IGNORECASE)
 _MAX_HEADER = 256
-# Of one caller in one process; each looks again now and then. Beyond that its oldest one is answered.
+# This limits the waiting requests of one client in one process, because each of them polls the database. If
+# there are more, the oldest request gets its response immediately.
 MAX_WAITING = 256
 
 
 @dataclass(frozen=True)
 class Look:
-    """An answer; true where no better one is to come."""
+    """A response, and whether it is final. The object is truthy if the response is final."""
 
     response: HttpResponseBase
     final: bool
@@ -35,61 +36,69 @@ class Look:
 
 
 class Patience:
-    """What a view tells a call that would wait; from its thread."""
+    """The object through which a view, from its thread, asks for its request to wait for a later response."""
 
-    def __init__(self, doorbell: wakeups.Doorbell) -> None:
-        self._doorbell = doorbell
+    def __init__(self, subscription: wakeups.Doorbell) -> None:
+        self._doorbell = subscription
         self.waits: tuple[str, Callable[[], Look | None]] | None = None
 
     def listen(self, key: str) -> None:
-        """To this ring from now on: before the view reads, or commits what leads to it."""
+        """Subscribe to the wake-up `key`. Call this before reading the state or committing what will change
+        it.
+        """
         self._doorbell.listen(key)
 
-    def wait(self, caller: str, look: Callable[[], Look | None]) -> None:
-        """A better answer may come, which `look` finds; with None the call gets the one that it has."""
-        self.waits = caller, look
+    def wait(self, caller: str, poll: Callable[[], Look | None]) -> None:
+        """Make the request wait after the view returns, and call `poll` to get each newer response.
+
+        `caller` identifies the client, for the limit on waiting requests. If `poll` returns None, the wait
+        ends with the latest response.
+        """
+        self.waits = caller, poll
 
 
 def of(request: HttpRequest) -> Patience | None:
-    """None where the call does not wait."""
-    return getattr(request, "_patience", None)
+    """Return the request's `Patience`, or None if the client did not ask to wait."""
+    return getattr(request, "_prefer_wait", None)
 
 
 async def answered(request: HttpRequest, view: Callable[[], Awaitable[HttpResponseBase]]) -> HttpResponseBase:
-    """What the view answers, or a better answer that comes within the caller's time."""
-    asked = _WAIT.search(request.META.get("HTTP_PREFER", "")[:_MAX_HEADER])
-    if asked is None or not int(asked[1]):
+    """Run `view` and return its response, or a later one that is ready within the client's waiting time."""
+    match = _WAIT.search(request.META.get("HTTP_PREFER", "")[:_MAX_HEADER])
+    if match is None or not int(match[1]):
         return await view()
-    async with wakeups.subscribe() as doorbell:
-        patience = vars(request)["_patience"] = Patience(doorbell)
+    async with wakeups.subscribe() as subscription:
+        waiter = vars(request)["_prefer_wait"] = Patience(subscription)
         response = await view()
-        # What a view has promised is void where it failed afterwards.
-        if patience.waits is None or response.status_code >= 400:
+        # A view that asked to wait but then failed does not wait.
+        if waiter.waits is None or response.status_code >= 400:
             return response
-        return await _last(response, *patience.waits, doorbell, int(asked[1]))
+        return await _last(response, *waiter.waits, subscription, int(match[1]))
 
 
 async def _last(
     first: HttpResponseBase,
     caller: str,
-    look: Callable[[], Look | None],
-    doorbell: wakeups.Doorbell,
+    poll: Callable[[], Look | None],
+    subscription: wakeups.Doorbell,
     seconds: int,
 ) -> HttpResponseBase:
-    last = Look(first, final=False)
+    """Poll until the response is final or `seconds` have passed, and return the latest response."""
+    latest = Look(first, final=False)
 
-    def again() -> Look:
-        nonlocal last
+    def poll_again() -> Look:
+        nonlocal latest
         try:
-            found = look()
+            result = poll()
         except Exception:
-            # An error would say that nothing was changed, where a POST has made something.
+            # An error response would tell the client that nothing changed, although its POST has been
+            # committed.
             logger.exception("a call that waits gets the answer that it has")
-            found = None
-        last = Look(last.response, final=True) if found is None else found
-        return last
+            result = None
+        latest = Look(latest.response, final=True) if result is None else result
+        return latest
 
     await polling.wait(
-        last, again, caller=caller, doorbell=doorbell, wait_ms=1000 * seconds, most=MAX_WAITING
+        latest, poll_again, caller=caller, doorbell=subscription, wait_ms=1000 * seconds, most=MAX_WAITING
     )
-    return last.response
+    return latest.response

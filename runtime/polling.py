@@ -30,8 +30,8 @@ async def poll_until(
 ) -> T:
     """Return `value`, or the first result of `read` that is `done`, or the last result at the deadline.
 
-    `read` runs in a worker thread after each wake-up, and at least every `recheck_s` seconds. Subscribe
-    `doorbell` before reading `value`, so that no wake-up is lost. `deadline` is a time of the event loop.
+    `read` runs in a worker thread after each wake-up, and at least every `recheck_s` seconds. Create
+    `subscription` before reading `value`, so that no wake-up is lost. `deadline` is a time of the event loop.
     """
     clock = asyncio.get_running_loop().time
     while not done(value) and (left := deadline - clock()) > 0:
@@ -41,7 +41,7 @@ async def poll_until(
 
 
 async def wait(
-    news: T,
+    value: T,
     read: Callable[[], T],
     *,
     caller: str,
@@ -49,10 +49,10 @@ async def wait(
     wait_ms: int,
     most: int = _MAX_POLLS,
 ) -> T:
-    """Run a client's long poll with `poll_until`, until `news` or a result of `read` is true.
+    """Run a client's long poll with `poll_until`, until `value` or a result of `read` is truthy.
 
-    The poll also ends when the process shuts down, and when it is the oldest of more than `most` polls of
-    the same caller.
+    The poll lasts at most `wait_ms` and LONG_POLL_S. It also ends when the process shuts down, and when it is
+    the oldest of more than `max_polls` polls of the same caller.
     """
     deadline = asyncio.get_running_loop().time() + min(wait_ms / 1000, settings.QUORATE["LONG_POLL_S"])
     polls = _polls[caller]
@@ -60,11 +60,11 @@ async def wait(
     if len(polls) > most:
         polls.pop(0).ring()
 
-    def done(found: T) -> bool:
-        return bool(found) or stopping.told() or doorbell not in polls
+    def done(result: T) -> bool:
+        return bool(result) or stopping.told() or doorbell not in polls
 
     try:
-        return await poll_until(done, news, read, doorbell=doorbell, deadline=deadline, recheck_s=_RECHECK_S)
+        return await poll_until(done, value, read, doorbell=doorbell, deadline=deadline, recheck_s=_RECHECK_S)
     finally:
         if doorbell in polls:
             polls.remove(doorbell)

@@ -1,6 +1,7 @@
-"""Who gives the signs of life. Celery loads this in the coordinator's workers and beat (CELERY_IMPORTS).
+"""Celery hooks that write the heartbeats of workers and beat, for /readyz. CELERY_IMPORTS loads them.
 
-A worker does as it takes a task from the queue, so one that hangs does not; beat, when it has put one there.
+A worker writes its heartbeat when it takes a task from the queue, so a worker that hangs writes none. Beat
+writes its heartbeat when it has enqueued a task.
 """
 
 from typing import Any
@@ -15,7 +16,7 @@ _TAKE = "runtime.pulse.take"
 
 
 class Scheduler(beat.Scheduler):
-    """Shows that it lives whenever it has sent a task or found that enough wait."""
+    """The beat scheduler. It writes a heartbeat for each due task, and skips tasks if the queue is full."""
 
     def apply_async(self, *args: Any, **options: Any) -> Any:
         sent = None if workers.crowded() else super().apply_async(*args, **options)
@@ -30,11 +31,11 @@ def _taken(**_: Any) -> None:
 
 @shared_task(name=_TAKE)
 def take() -> None:
-    """Nothing: it is there to be taken from the queue."""
+    """Do nothing. Taking this task from the queue makes the worker write its heartbeat."""
 
 
 class Pulse(bootsteps.StartStopStep):
-    """Has each worker send itself a task now and then: where beat is missing, nobody else might."""
+    """A Celery boot step that enqueues an empty task regularly, for worker heartbeats even without beat."""
 
     requires = (Connection,)
 

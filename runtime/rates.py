@@ -1,7 +1,7 @@
-"""How fast one caller may call: a token bucket, kept as the time at which it will be full again (GCRA).
+"""A token bucket rate limiter. Each bucket is stored as the time at which it will be full again (GCRA).
 
-Shared by all web processes in Redis; inside one process where there is no Redis, and while it is away: a
-limit protects the site, it must not be what takes it down.
+All web processes share the buckets in Redis. If Redis is not configured or is down, each process counts by
+itself, because a rate limit must not cause an outage.
 """
 
 import logging
@@ -20,14 +20,16 @@ logger = logging.getLogger("quorate.api")
 
 _PREFIX = "quorate:rate:"
 _SOCKET_TIMEOUT_S = 0.25
-# After a failure Redis is left alone for this long, so that calls do not all wait for it.
+# After a failure Redis is skipped for this long, so that not every request waits for the timeout.
 _PAUSE_S = 2.0
 _MAX_LOCAL = 10_000
 
-# KEYS[1]: the key; ARGV: microseconds that one call takes, and that the bucket holds. By the clock of Redis,
-# which all processes share. Answers how many microseconds to wait, 0 where the call is allowed.
+# KEYS[1] is the bucket. ARGV holds the cost of one request and the bucket's capacity, both in microseconds.
+# The script uses the clock of Redis, which all processes share. It returns the microseconds to wait, or 0 if
+# the request is allowed.
 #
-# No bucket is further from full than an empty one: what is stored is, once that clock has been set back.
+# If the clock of Redis was set back, the stored time can lie further ahead than that of an empty bucket. The
+# script then treats the bucket as empty.
 _SCRIPT = """
 local clock = redis.call("TIME")
 local now = clock[1] * 1000000 + clock[2]
@@ -43,20 +45,21 @@ return math.max(math.ceil(wait), 0)
 
 @dataclass(frozen=True)
 class _Rate:
-    """Microseconds: `each` call takes so much of a bucket of `capacity`."""
+    """The cost of one request and the capacity of the bucket, both in microseconds."""
 
     each: int
     capacity: int
 
 
 class _Local:
-    """The buckets of this process: name -> when it is full again, microseconds of the monotonic clock."""
+    """The buckets of this process, each stored as the monotonic time (microseconds) when it is full again."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._full: dict[str, int] = {}
 
     def wait(self, name: str, rate: _Rate) -> int:
+        """Count one request and return the microseconds to wait, or 0 if the request is allowed."""
         now = time.monotonic_ns() // 1000
         with self._lock:
             if len(self._full) >= _MAX_LOCAL:
@@ -73,17 +76,19 @@ _redis_away_until = 0.0
 
 
 def take(name: str, *, per_second: int, burst: int) -> int:
-    """Count one call of `name`; how many seconds it has to wait, 0 where the call is allowed.
+    """Count one request in the bucket `name`, and return the seconds to wait, or 0 if the request is allowed.
 
-    per_second: calls for long, 0 for any number; burst: calls at once.
+    `per_second` is the sustained rate, where 0 means no limit. `burst` is the number of requests allowed at
+    once.
     """
     if per_second == 0:
         return 0
-    each = 1_000_000 // per_second
-    return math.ceil(_wait(name, _Rate(each, each * burst)) / 1_000_000)
+    cost = 1_000_000 // per_second
+    return math.ceil(_wait(name, _Rate(cost, cost * burst)) / 1_000_000)
 
 
 def _wait(name: str, rate: _Rate) -> int:
+    """Count one request in Redis, or locally if Redis is unavailable. Return the microseconds to wait."""
     global _redis_away_until
     url = settings.QUORATE.get("REDIS_URL", "")
     if url and time.monotonic() >= _redis_away_until:
@@ -96,6 +101,6 @@ def _wait(name: str, rate: _Rate) -> int:
 
 
 def _counted(url: str, key: str, rate: _Rate) -> int:
-    # By its text: Redis keeps it compiled all the same, and need not have it after a restart.
+    # EVAL is used instead of EVALSHA: Redis caches the compiled script anyway, and may lose it in a restart.
     wait: Any = redis_client(url, _SOCKET_TIMEOUT_S).eval(_SCRIPT, 1, key, rate.each, rate.capacity)
     return int(wait)

@@ -1,5 +1,6 @@
-"""Whether this process has been told to stop: answers that wait or go on end then, for the server waits for
-them."""
+"""Graceful shutdown: a flag that ends long polls and streams, because the server waits for them before it
+exits.
+"""
 
 import asyncio
 import signal
@@ -12,14 +13,17 @@ _told = threading.Event()
 
 
 def told() -> bool:
+    """Return whether this process has received SIGTERM or SIGINT."""
     return _told.is_set()
 
 
 def watch() -> None:
-    """Notice the server's signals; call it from its event loop once it has set their handlers."""
+    """Wrap the server's SIGTERM and SIGINT handlers. Call this in its event loop, after it has installed
+    them.
+    """
     loop = asyncio.get_running_loop()
     if threading.current_thread() is not threading.main_thread():
-        return  # somebody else's program, which stops as it likes
+        return  # another program embeds the server and handles signals itself
 
     for number in (signal.SIGTERM, signal.SIGINT):
         handle = signal.getsignal(number)
@@ -27,7 +31,8 @@ def watch() -> None:
             continue
 
         def stop(signum: int, frame: FrameType | None, handle: object = handle) -> None:
-            # Not here: the signal may have come while somebody held the doorbells.
+            # Defer this to the event loop, because the signal may have interrupted code that holds the
+            # pub/sub lock.
             loop.call_soon_threadsafe(_begin)
             if callable(handle):
                 handle(signum, frame)

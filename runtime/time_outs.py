@@ -1,7 +1,7 @@
-"""How long Postgres lets a session of the site wait: a lost wake-up must not hang a request for ever.
+"""Postgres timeouts for the coordinator's sessions, so that a request cannot hang for ever.
 
-The limits stand on the role, in its database. PgBouncer refuses them as options of a connection, and what a
-session sets itself is another client's there.
+The timeouts are set on the database role. PgBouncer rejects them as connection options, and behind PgBouncer
+a value that a session sets itself would apply to other clients.
 """
 
 from django.db.backends.base.base import BaseDatabaseWrapper
@@ -14,9 +14,10 @@ LIMITS = {
 
 
 def put_on_role(connection: BaseDatabaseWrapper) -> None:
-    """Give the limits to the role of `connection`, for its sessions from now on; it needs no right for that.
+    """Set the timeouts for future sessions of the connection's role in this database.
 
-    It may be done again at any time; a limit that somebody else has set stays. No effect on SQLite.
+    This needs no special privilege and may be repeated at any time. A timeout that is already set is left
+    unchanged. On SQLite the function does nothing.
     """
     if connection.vendor != "postgresql":
         return
@@ -25,9 +26,9 @@ def put_on_role(connection: BaseDatabaseWrapper) -> None:
             "SELECT setconfig FROM pg_db_role_setting WHERE setrole = current_user::regrole "
             "AND setdatabase = (SELECT oid FROM pg_database WHERE datname = current_database())"
         )
-        taken = {setting.partition("=")[0] for [settings] in cursor.fetchall() for setting in settings}
+        already_set = {setting.partition("=")[0] for [settings] in cursor.fetchall() for setting in settings}
         cursor.execute("SELECT current_database()")
         database = connection.ops.quote_name(cursor.fetchone()[0])
         for name, value in LIMITS.items():
-            if name not in taken:
+            if name not in already_set:
                 cursor.execute(f"ALTER ROLE CURRENT_USER IN DATABASE {database} SET {name} = '{value}'")

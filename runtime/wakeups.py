@@ -1,10 +1,12 @@
-"""The doorbell of whoever waits: `notify(keys)` after a commit wakes all that subscribed to one of the keys.
+"""Publish/subscribe for wake-ups: after a commit, `notify` wakes every request that has subscribed to a key.
 
-It promises nothing: a poll subscribes, reads the database, waits, and reads again, also when nothing rang for
-a while. `send` brings a letter with it: what there is to read, for those who take letters (`Letterbox`), so
-that nobody reads again what a process has just written. "memory" wakes those of this process; "redis" those
-of every web process, over one pub/sub connection per event loop, which comes back by itself. Everybody is
-woken when it does, and now and then while it is away.
+Delivery is not guaranteed. A poll therefore subscribes, reads the database, waits, and reads again after a
+wake-up or a timeout. `send` attaches a payload to the wake-up, so that a `Letterbox` need not read from the
+database what another process has just written.
+
+The WAKEUPS setting selects the backend. "memory" reaches the subscribers in this process. "redis" reaches all
+web processes, over one connection per event loop that reconnects automatically. All subscribers are woken
+after a reconnect, and periodically while Redis is down.
 """
 
 import asyncio
@@ -33,16 +35,17 @@ logger = logging.getLogger(__name__)
 CHANNEL = "quorate:wakeups"
 _RECONNECT_S = 0.5
 _SOCKET_TIMEOUT_S = 1.0
-# How long somebody may wait in vain for a ring of another process while Redis is away.
+# While Redis is down, all subscribers are woken at this interval, because they may have missed a wake-up.
 _DEAF_S = 2.0
-# Of one letter, and how many wait for a reader: beyond that it is told to look for itself.
+# These limit the length of a payload and the queue of one subscriber. Beyond either limit the subscriber gets
+# a wake-up without a payload, and must read the database.
 _MAX_LETTER, _MAX_WAITING = 1 << 18, 256
-# A key and what it is sent, "" for a ring alone.
+# A wake-up is a key and a payload. The payload may be empty.
 Ring = tuple[str, str]
 
 
 class Doorbell:
-    """Waits for a ring. A ring during `wait` or before it counts once."""
+    """A subscription to wake-up keys. All wake-ups before or during one `wait` count as a single wake-up."""
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
@@ -51,16 +54,16 @@ class Doorbell:
         self.removed = False
 
     def listen(self, key: str) -> None:
-        """To one more key, from any thread, for as long as it is subscribed."""
+        """Add `key` to this subscription while it is open. This may be called from any thread."""
         _hub.add((key,), self)
 
-    def ring(self, letter: str = "") -> None:
-        """Ring from any thread. letter: for those who take letters."""
-        with contextlib.suppress(RuntimeError):  # the loop is closed: nobody waits any more
+    def ring(self, payload: str = "") -> None:
+        """Wake the subscriber. This may be called from any thread. Only a `Letterbox` uses `payload`."""
+        with contextlib.suppress(RuntimeError):  # the event loop is closed, so nothing is waiting
             self._loop.call_soon_threadsafe(self._rung.set)
 
     async def wait(self, timeout: float) -> bool:
-        """Wait at most `timeout` seconds; whether it rang."""
+        """Wait for at most `timeout` seconds, and return whether a wake-up arrived."""
         try:
             async with asyncio.timeout(timeout):
                 await self._rung.wait()
@@ -71,62 +74,65 @@ class Doorbell:
 
 
 class Letterbox(Doorbell):
-    """A doorbell that takes letters."""
+    """A subscription that also queues the payloads of its wake-ups."""
 
     def __init__(self) -> None:
         super().__init__()
         self._letters: deque[str] = deque()
 
-    def ring(self, letter: str = "") -> None:
+    def ring(self, payload: str = "") -> None:
         if len(self._letters) >= _MAX_WAITING:
             self._letters.clear()
-            letter = ""
-        self._letters.append(letter)
+            payload = ""
+        self._letters.append(payload)
         super().ring()
 
     def take(self) -> list[str]:
-        """The letters since the last time, in order; "" where it rang without one."""
-        taken = []
+        """Remove and return the queued payloads, oldest first. A wake-up without a payload appears as ""."""
+        payloads = []
         while self._letters:
-            taken.append(self._letters.popleft())
-        return taken
+            payloads.append(self._letters.popleft())
+        return payloads
 
 
-Bell = TypeVar("Bell", bound=Doorbell)
+S = TypeVar("S", bound=Doorbell)
 
 
 class _Hub:
-    """The doorbells of this process by key."""
+    """The subscriptions of this process, by key."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._doorbells: dict[str, set[Doorbell]] = {}
 
-    def add(self, keys: tuple[str, ...], doorbell: Doorbell) -> None:
+    def add(self, keys: tuple[str, ...], subscription: Doorbell) -> None:
         with self._lock:
-            # A thread goes on when whoever waited for it has been cancelled.
-            for key in () if doorbell.removed else keys:
-                self._doorbells.setdefault(key, set()).add(doorbell)
-                doorbell.keys.append(key)
+            # A view's thread keeps running after its request was cancelled, and may add a key to a closed
+            # subscription.
+            for key in () if subscription.removed else keys:
+                self._doorbells.setdefault(key, set()).add(subscription)
+                subscription.keys.append(key)
 
-    def remove(self, doorbell: Doorbell) -> None:
+    def remove(self, subscription: Doorbell) -> None:
         with self._lock:
-            doorbell.removed = True
-            for key in doorbell.keys:
+            subscription.removed = True
+            for key in subscription.keys:
                 waiting = self._doorbells.get(key, set())
-                waiting.discard(doorbell)
+                waiting.discard(subscription)
                 if not waiting:
                     self._doorbells.pop(key, None)
 
-    def ring(self, rings: Iterable[Ring] | None = None) -> None:
-        """Ring these, or everybody."""
+    def ring(self, wakeups: Iterable[Ring] | None = None) -> None:
+        """Deliver `wakeups` to the subscribers of their keys, or wake all subscribers if it is None."""
         with self._lock:
-            chosen = [(key, "") for key in self._doorbells] if rings is None else rings
+            selected = [(key, "") for key in self._doorbells] if wakeups is None else wakeups
             waiting = {
-                (doorbell, text): None for key, text in chosen for doorbell in self._doorbells.get(key, ())
+                (subscription, text): None
+                for key, text in selected
+                for subscription in self._doorbells.get(key, ())
             }
-        for doorbell, letter in waiting:
-            doorbell.ring(letter)
+        for subscription, payload in waiting:
+            subscription.ring(payload)
 
 
 _hub = _Hub()
@@ -135,42 +141,46 @@ _token = secrets.token_hex(8)
 
 
 def subscribe(*keys: str) -> contextlib.AbstractAsyncContextManager[Doorbell]:
-    """A doorbell for `keys`; subscribe before reading the database, so that no ring is lost."""
+    """Open a subscription to `keys`. Subscribe before reading the database, so that no wake-up is lost."""
     return _subscribed(keys, Doorbell)
 
 
 def letters_to(key: str) -> contextlib.AbstractAsyncContextManager[Letterbox]:
-    """The same for letters."""
+    """Open a subscription to `key` that also receives the payloads."""
     return _subscribed((key,), Letterbox)
 
 
 @contextlib.asynccontextmanager
-async def _subscribed(keys: tuple[str, ...], bell: type[Bell]) -> AsyncIterator[Bell]:
+async def _subscribed(keys: tuple[str, ...], subscription_class: type[S]) -> AsyncIterator[S]:
     if settings.QUORATE["WAKEUPS"] == "redis":
         _listen()
-    doorbell = bell()
-    _hub.add(keys, doorbell)
+    subscription = subscription_class()
+    _hub.add(keys, subscription)
     try:
-        yield doorbell
+        yield subscription
     finally:
-        _hub.remove(doorbell)
+        _hub.remove(subscription)
 
 
 def notify(keys: Iterable[str]) -> None:
-    """Ring `keys` once the current transaction has committed (at once outside of one)."""
+    """Wake the subscribers of `keys` when the current transaction commits, or immediately outside a
+    transaction.
+    """
     send(dict.fromkeys(keys, ""))
 
 
-def send(letters: Mapping[str, str]) -> None:
-    """As `notify`, with a letter for each key: one line, or "" for a ring alone."""
-    if letters:
-        _RINGS.add([(key, text if len(text) <= _MAX_LETTER else "") for key, text in letters.items()])
+def send(payloads: Mapping[str, str]) -> None:
+    """Wake subscribers like `notify`, with a payload for each key. A payload is a single line and may be
+    empty.
+    """
+    if payloads:
+        _RINGS.add([(key, text if len(text) <= _MAX_LETTER else "") for key, text in payloads.items()])
 
 
-def _at_commit(rings: list[Sequence[Ring]]) -> WriteSteps:
-    """One message for all that a transaction rings."""
-    chosen = tuple(dict.fromkeys(chain.from_iterable(rings)))
-    transaction.on_commit(lambda: _ring(chosen), robust=True)
+def _at_commit(wakeups: list[Sequence[Ring]]) -> WriteSteps:
+    """Combine all wake-ups of a transaction into one message, which is published after the commit."""
+    selected = tuple(dict.fromkeys(chain.from_iterable(wakeups)))
+    transaction.on_commit(lambda: _ring(selected), robust=True)
     yield []
 
 
@@ -178,46 +188,54 @@ _RINGS = WriteQueue(_at_commit, order=4)
 
 
 def ring_everybody() -> None:
-    """Wake all that wait in this process."""
+    """Wake all subscribers in this process."""
     _hub.ring()
 
 
 def events_key(organisation_id: str, type: str = "") -> str:
-    """What rings when there may be news in the outbox of an organisation; type: only with such an event."""
+    """Return the wake-up key for new events in an organisation's outbox, or only for events of `type`."""
     return f"events:{organisation_id}:{type}" if type else f"events:{organisation_id}"
 
 
 def ring_events(organisation_id: str, type: str) -> None:
-    """Ring whoever waits for such an event of an organisation, once the current transaction has committed."""
+    """Wake the subscribers to an organisation's events of `type` when the current transaction commits."""
     notify([events_key(organisation_id), events_key(organisation_id, type)])
 
 
-def _ring(rings: Sequence[Ring]) -> None:
-    _hub.ring(rings)
+def _ring(wakeups: Sequence[Ring]) -> None:
+    """Wake the subscribers in this process, and publish the wake-ups to the other processes through Redis."""
+    _hub.ring(wakeups)
     if settings.QUORATE["WAKEUPS"] == "redis":
         try:
-            redis_client(settings.QUORATE["REDIS_URL"], _SOCKET_TIMEOUT_S).publish(CHANNEL, _written(rings))
+            redis_client(settings.QUORATE["REDIS_URL"], _SOCKET_TIMEOUT_S).publish(CHANNEL, _written(wakeups))
         except RedisError as error:
             logger.warning("wake-up not published, polls find out by themselves: %s", error)
 
 
-def _written(rings: Sequence[Ring]) -> str:
-    """Processes of 0.1.0 know lines with keys alone, and pass over the others."""
-    keys = dict.fromkeys(key for key, _ in rings)
-    sent = [f"{key} {letter}" for key, letter in rings if letter]
-    # A ring without a letter for whom there is one too.
-    both = [
+def _written(wakeups: Sequence[Ring]) -> str:
+    """Encode wake-ups as a Redis message: the sender's id, a line per key, and a "key payload" line per
+    payload.
+
+    Processes of version 0.1.0 understand the lines that have only a key, and ignore the others.
+    """
+    keys = dict.fromkeys(key for key, _ in wakeups)
+    with_payload = [f"{key} {payload}" for key, payload in wakeups if payload]
+    # If a key has wake-ups both with and without a payload, the empty payload needs a line of its own.
+    empty_payloads = [
         f"{key} "
-        for key, letter in rings
-        if not letter and any(key == other for other, text in rings if text)
+        for key, payload in wakeups
+        if not payload and any(key == other for other, text in wakeups if text)
     ]
-    return "\n".join((_process_id(), *keys, *sent, *both))
+    return "\n".join((_process_id(), *keys, *with_payload, *empty_payloads))
 
 
 def _read(lines: Sequence[str]) -> list[Ring]:
-    sent = [(key, letter) for key, space, letter in (each.partition(" ") for each in lines) if space]
-    with_letter = {key for key, _ in sent}
-    return [(each, "") for each in lines if " " not in each and each not in with_letter] + sent
+    """Decode the lines that follow the sender's id in a message from `_written`."""
+    with_payload = [
+        (key, payload) for key, space, payload in (line.partition(" ") for line in lines) if space
+    ]
+    keys_with_payload = {key for key, _ in with_payload}
+    return [(line, "") for line in lines if " " not in line and line not in keys_with_payload] + with_payload
 
 
 def _process_id() -> str:
@@ -226,6 +244,7 @@ def _process_id() -> str:
 
 
 def _listen() -> None:
+    """Start the Redis listener task of the current event loop, unless it is already running."""
     loop = asyncio.get_running_loop()
     task = _listeners.get(loop)
     if task is None or task.done():
@@ -235,11 +254,12 @@ def _listen() -> None:
 async def _relay() -> None:
     """Pass on what other processes publish until the task is cancelled. Reconnect while Redis is down."""
     clock = asyncio.get_running_loop().time
-    rung_at = clock()
+    woken_at = clock()
     url = settings.QUORATE["REDIS_URL"]
     while not _ending():
         try:
-            # The client writes each message of protocol 3 into a log line that nobody reads.
+            # Protocol 2 is used because, with protocol 3, the Redis client formats a log line for every
+            # message.
             async with (
                 redis.asyncio.Redis.from_url(
                     url, socket_connect_timeout=_SOCKET_TIMEOUT_S, health_check_interval=5, protocol=2
@@ -251,14 +271,14 @@ async def _relay() -> None:
                     match await pubsub.get_message(timeout=_SOCKET_TIMEOUT_S):
                         case {"type": "subscribe"}:
                             # Wake-ups were lost while this process was not subscribed.
-                            rung_at = clock()
+                            woken_at = clock()
                             _hub.ring()
                         case {"type": "message", "data": message}:
                             _pass_on(message)
         except (RedisError, OSError) as error:
             logger.warning("wake-ups interrupted, reconnecting: %s", error)
-            if clock() - rung_at > _DEAF_S:
-                rung_at = clock()
+            if clock() - woken_at > _DEAF_S:
+                woken_at = clock()
                 _hub.ring()
             await asyncio.sleep(_RECONNECT_S)
 
@@ -271,6 +291,8 @@ def _pass_on(message: bytes) -> None:
 
 
 def _ending() -> bool:
-    """Whether this task is being cancelled: the Redis client swallows a cancellation while it connects."""
+    """Return whether this task is being cancelled. The Redis client swallows a cancellation while it
+    connects.
+    """
     task = asyncio.current_task()
     return task is not None and task.cancelling() > 0

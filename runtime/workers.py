@@ -1,4 +1,8 @@
-"""Calling a worker. The bell only rings: rows say what is to be done, and a sweeper finds what was lost."""
+"""Helpers that enqueue Celery tasks.
+
+A task only wakes a worker. The database records what has to be done, and a sweeper finds work whose task was
+lost.
+"""
 
 import logging
 
@@ -9,14 +13,16 @@ from redis.exceptions import RedisError
 
 logger = logging.getLogger(__name__)
 
-# Of tasks in the queue. Beyond it workers are away or behind, and nothing is rung again on top of that.
+# With this many tasks in the queue, the workers are down or behind, and periodic tasks are skipped.
 _CROWD = 500
 
 
 def crowded() -> bool:
-    """Whether what is rung every few seconds would only pile up: Redis must not fill while no worker lives.
+    """Return whether the queue is so long that periodic tasks should be skipped, to keep Redis from filling
+    up.
 
-    The sender looks, by no clock: a message that expires does so by the clock of the worker's machine.
+    The sender checks the length instead of setting an expiry, which would depend on the clock of the worker's
+    machine.
     """
     with current_app.producer_or_acquire() as producer:
         queue = producer.channel.queue_declare(queue=current_app.conf.task_default_queue)
@@ -24,7 +30,7 @@ def crowded() -> bool:
 
 
 def call(task: str, *args: int | str) -> None:
-    """Ring the broker; the caller never fails for it."""
+    """Enqueue `task` now. If the broker is down, log a warning instead of raising an exception."""
     try:
         current_app.send_task(task, args=args, retry=False)
     except (OperationalError, RedisError, OSError) as error:
@@ -32,7 +38,7 @@ def call(task: str, *args: int | str) -> None:
 
 
 def call_again(task: str) -> None:
-    """Ring for what is rung all the time anyway."""
+    """Enqueue a periodic task, unless the queue is full or the broker is down."""
     try:
         if crowded():
             return
@@ -42,6 +48,6 @@ def call_again(task: str) -> None:
 
 
 def call_after_commit(task: str, *args: int | str) -> None:
-    """Ring once the current transaction has committed (at once outside of one)."""
-    # A function: Django's log of a hook that failed asks for its __qualname__, which a partial has not.
+    """Enqueue `task` when the current transaction commits, or immediately outside a transaction."""
+    # A partial would not work here: Django logs a failed hook by its __qualname__, which a partial lacks.
     transaction.on_commit(lambda: call(task, *args), robust=True)
