@@ -1,6 +1,7 @@
-"""Hosts, origins and addresses of servers as people write them, made what the programs compare and open.
+"""Parsers that normalize the host names, origins and server URLs in settings.
 
-Refusals name the variable and never show any part of its value: an address may hold a password.
+An error message names the variable but never shows any part of its value, because a URL may contain a
+password.
 """
 
 import re
@@ -17,24 +18,30 @@ _DEFAULT_PORTS = {"https": "443", "http": "80"}
 
 
 def host(name: str, text: str) -> str:
-    """The host name or IP address in `text` as a Host header has it, without a port."""
-    found = _HOST.fullmatch(text.lower())
-    if found is None or not (value := _host(found["host"])):
+    """Return the host name or IP address in `text` as it appears in a Host header, without a port.
+
+    `name` is the environment variable, for the error message. Raises `BadSetting`.
+    """
+    match = _HOST.fullmatch(text.lower())
+    if match is None or not (value := _host(match["host"])):
         raise BadSetting(f"{name} takes host names as quorate.example.com, without port, path or wildcard")
     return value
 
 
 def origin(name: str, text: str) -> str:
-    """The origin in `text` as browsers write it: small letters, no default port, no slash."""
-    found = _ORIGIN.fullmatch(text.lower())
-    if found is None or not (value := _host(found["host"])):
+    """Return the origin in `text` as browsers send it: in lower case, without a default port or a slash.
+
+    `name` is the environment variable, for the error message. Raises `BadSetting`.
+    """
+    match = _ORIGIN.fullmatch(text.lower())
+    if match is None or not (value := _host(match["host"])):
         raise BadSetting(f"{name} takes scheme and host, as https://quorate.example.com")
-    scheme, port = found["scheme"] or "https", found["port"]
+    scheme, port = match["scheme"] or "https", match["port"]
     return f"{scheme}://{value}" + (f":{port}" if port not in (None, _DEFAULT_PORTS[scheme]) else "")
 
 
 def is_ip(host: str) -> bool:
-    """Whether a host is an address and no name."""
+    """Return whether `host` is an IP address rather than a host name."""
     try:
         return bool(ip_address(host.strip("[]")))
     except ValueError:
@@ -42,7 +49,7 @@ def is_ip(host: str) -> bool:
 
 
 def _host(text: str) -> str:
-    """`text` as Host headers have it; "" where it is no host."""
+    """Return `text` in the form that a Host header uses, or "" if it is not a valid host."""
     try:
         return f"[{IPv6Address(text.strip('[]'))}]"
     except ValueError:
@@ -50,8 +57,8 @@ def _host(text: str) -> str:
         return text if _HOST_NAME.fullmatch(text) else ""
 
 
-# A password ends at the first @ behind which a whole address stands: it may have # / ? and @ in it as long
-# as that leaves one reading.
+# The password ends at the first "@" that is followed by a complete address. It may therefore contain the
+# characters # / ? and @ without escaping, as long as the URL stays unambiguous.
 _SERVER = re.compile(
     r"(?:(?P<user>[^:/?#]*?)(?::(?P<password>.*?))?@)?"
     r"(?P<places>(?:[^:@/?#\s\[\]]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?(?:,[^@/?#]+)?)"
@@ -63,7 +70,10 @@ _PLACE = re.compile(r"\[?(?P<host>.*?)\]?(?::(?P<port>\d{1,5}))?")
 
 @dataclass(frozen=True, repr=False)
 class Server:
-    """scheme://user:password@host:port/path?options, decoded. hosts, ports: one of each for every host."""
+    """The decoded parts of a URL of the form scheme://user:password@host:port/path?options.
+
+    A URL may list several hosts. `hosts` and `ports` then have one entry for each of them.
+    """
 
     scheme: str
     user: str
@@ -74,46 +84,46 @@ class Server:
     options: dict[str, str]
 
     def url(self, **options: str) -> str:
-        """The address as every reader understands it, with `options` where it has none of these itself."""
+        """Return the URL with proper escaping. `options` are defaults, which the URL's options override."""
         login = quote(self.user, safe="") + (f":{quote(self.password, safe='')}" if self.password else "")
-        places = [
+        endpoints = [
             (f"[{host}]" if ":" in host else host) + (f":{port}" if port else "")
             for host, port in zip(self.hosts, self.ports, strict=True)
         ]
         query = "&".join(f"{key}={quote(value)}" for key, value in (options | self.options).items())
         return (
-            f"{self.scheme}://{login}{'@' if login else ''}{','.join(places)}/{quote(self.path)}"
+            f"{self.scheme}://{login}{'@' if login else ''}{','.join(endpoints)}/{quote(self.path)}"
             f"{'?' if query else ''}{query}"
         )
 
 
 def server(name: str, text: str, *schemes: str) -> Server:
-    """The parts of a server's address, which stands in the variable `name`."""
+    """Parse the server URL `text` from the environment variable `name`. Its scheme must be in `schemes`."""
     scheme, _, rest = text.partition("://")
     if scheme.lower() not in schemes:
         raise BadSetting(f"{name} must be a {schemes[0]}:// address")
-    found = _SERVER.fullmatch(rest)
-    if found is None:
+    match = _SERVER.fullmatch(rest)
+    if match is None:
         raise BadSetting(
             f"{name} cannot be read: in its user and password write # as %23, / as %2F, ? as %3F, @ as %40, "
             f": as %3A and % as %25"
         )
-    places = [_PLACE.fullmatch(place) for place in found["places"].split(",")]
+    endpoints = [_PLACE.fullmatch(endpoint) for endpoint in match["places"].split(",")]
     return Server(
         scheme=scheme.lower(),
-        user=unquote(found["user"] or ""),
-        password=unquote(found["password"] or ""),
-        hosts=tuple(unquote(place["host"]) for place in places if place),
-        ports=tuple(place["port"] or "" for place in places if place),
-        path=unquote(found["path"] or ""),
-        options=dict(parse_qsl(found["options"] or "")),
+        user=unquote(match["user"] or ""),
+        password=unquote(match["password"] or ""),
+        hosts=tuple(unquote(endpoint["host"]) for endpoint in endpoints if endpoint),
+        ports=tuple(endpoint["port"] or "" for endpoint in endpoints if endpoint),
+        path=unquote(match["path"] or ""),
+        options=dict(parse_qsl(match["options"] or "")),
     )
 
 
 def redis_url(text: str) -> str:
-    """The address in REDIS_URL, so that both of its readers (redis-py and kombu) take it for the same."""
+    """Validate REDIS_URL and return it in a form that redis-py and kombu interpret in the same way."""
     address = server("REDIS_URL", text, "redis", "rediss")
     if len(address.hosts) > 1 or not re.fullmatch(r"\d*", address.path):
         raise BadSetting("REDIS_URL must be redis://:password@host:port/number, of one server")
-    # Unless it is told, kombu does not look at the server's certificate.
+    # Kombu does not verify the server's certificate by default.
     return address.url(**({"ssl_cert_reqs": "required"} if address.scheme == "rediss" else {}))

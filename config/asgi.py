@@ -1,6 +1,8 @@
-"""The site as an ASGI application: Django inside, body cap, response signing and request ids around it.
+"""The coordinator's ASGI application: Django inside the ASGI middleware.
 
-The order matters: an answer of the body cap is signed like any other, and read by the same pages.
+From the outside in, the middleware adds request ids and CORS headers, signs responses and limits the body
+size. The order matters: the rejection of an oversized body must be signed and get CORS headers like any other
+response.
 """
 
 import asyncio
@@ -12,10 +14,10 @@ from typing import Any
 import django
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "config.settings.production")
-# Django's set-up of logging would undo `--no-access-log`: a line for every call of every node.
+# Django's logging setup would undo `--no-access-log`, and every request of every node would be logged.
 _calls = logging.getLogger("uvicorn.access")
 _logs_calls = _calls.hasHandlers()
-# Comes before anything that reads settings.
+# This must run before any import that reads settings.
 django.setup(set_prefix=False)
 _calls.propagate = _logs_calls
 
@@ -33,7 +35,7 @@ from runtime import stopping  # noqa: E402
 
 
 class Site:
-    """Routes by connection type; starts and stops the embedded worker with the process."""
+    """The outermost ASGI application, which routes by connection type and handles startup and shutdown."""
 
     def __init__(self, http: App) -> None:
         self._http = http
@@ -44,18 +46,20 @@ class Site:
         elif scope["type"] == "lifespan":
             await _lifespan(receive, send)
         else:
-            # The vendor's WebSocket stream does not exist here (docs/api.md); refusing is a 403 or 404.
+            # Quorate does not implement Cobo's WebSocket stream (docs/api.md). The client sees a 403 or a
+            # 404.
             await receive()
             await send({"type": "websocket.close", "code": 1008})
 
 
 def _load_for_good() -> None:
-    """Load all views, and let the garbage collector pass over them: it stopped every call for 0.1 s."""
+    """Import all views and exempt them from garbage collection, which paused every request for 0.1 s."""
     _ = get_resolver().url_patterns
     gc.freeze()
 
 
 async def _lifespan(receive: Receive, send: Send) -> None:
+    """Handle the ASGI lifespan protocol, and start and stop the embedded worker if it is enabled."""
     embedded = settings.QUORATE.get("EMBEDDED_WORKER", False)
     while True:
         message = await receive()
@@ -64,7 +68,8 @@ async def _lifespan(receive: Receive, send: Send) -> None:
             _load_for_good()
             try:
                 if embedded:
-                    # Production has no embedded worker and never loads it.
+                    # The import is local because production has no embedded worker and never loads the
+                    # module.
                     from config import embedded_worker
 
                     await asyncio.to_thread(embedded_worker.start)
@@ -81,9 +86,9 @@ async def _lifespan(receive: Receive, send: Send) -> None:
             return
 
 
-# Its types are narrower than ASGI's.
+# The handler is typed as Any because Django's annotations are narrower than the ASGI types.
 _django: Any = Handler()
-# Whoever hangs up while it waits for news is waited for no longer.
+# Requests under these paths wait for events. Their view is cancelled when the client disconnects.
 _WAITING = (
     *("/node/v1/stream", "/node/v1/sync", "/node/v1/wallets"),
     *("/relay", "/rpc", "/v1/transit", "/v2/events/stream"),
@@ -91,6 +96,7 @@ _WAITING = (
 
 
 async def _answer(scope: Scope, receive: Receive, send: Send) -> None:
+    """Pass the request to Django's handler, on the fast path if it is an API request that does not wait."""
     if any(is_under(scope, prefix) for prefix in _WAITING):
         await _django.handle(scope, receive, send)
     elif is_of_program(scope["path"]):

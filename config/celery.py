@@ -1,4 +1,4 @@
-"""The Celery application; tasks live in the apps' tasks.py."""
+"""The Celery application. The tasks are defined in each app's tasks.py."""
 
 import os
 import sys
@@ -15,5 +15,5 @@ app.autodiscover_tasks()
 
 @signals.celeryd_init.connect
 def _restartable(**_: Any) -> None:
-    """On SIGHUP a worker starts itself anew from `sys.argv`, which lacks -m and what else Python was told."""
+    """Put -m and Python's other options back into `sys.argv`, from which a worker restarts on SIGHUP."""
     sys.argv = sys.orig_argv[1:]

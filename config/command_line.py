@@ -1,4 +1,4 @@
-"""Django's command line, for operators: what they can mend themselves is told in one line."""
+"""The entry point for management commands, which reports a database failure in one line."""
 
 import sys
 
@@ -8,9 +8,9 @@ from django.db import OperationalError
 
 
 def main(arguments: list[str]) -> None:
-    """Run a management command; arguments: as in sys.argv."""
+    """Run a management command. `arguments` has the same form as `sys.argv`."""
     for database in getattr(settings, "DATABASES", {}).values():
-        # A command has one thread; and only a connection of its own tells at once why there is none.
+        # A command has one thread and needs no pool. A direct connection also reports at once why it failed.
         database.get("OPTIONS", {}).pop("pool", None)
     try:
         execute_from_command_line(arguments)

@@ -1,4 +1,4 @@
-"""Database settings."""
+"""Builders for the entries of Django's DATABASES setting, for Postgres and SQLite."""
 
 from pathlib import Path
 from typing import Any
@@ -10,9 +10,10 @@ from runtime import time_outs
 
 
 def postgres(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
-    """Django's settings for postgresql://user:password@host:port/database?option=value, with a pool.
+    """Return Django's database settings, with a connection pool, for a Postgres URL.
 
-    name: the variable that holds the address.
+    `url` has the form postgresql://user:password@host:port/database?option=value. `name` is the environment
+    variable that it came from, for error messages.
     """
     address = server(name, url, "postgresql", "postgres")
     options: dict[str, Any] = dict(address.options)
@@ -21,7 +22,7 @@ def postgres(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
     if not address.path and "service" not in options:
         raise BadSetting(f"{name} must end with the database's name, as ...@host:5432/quorate")
     host, port = options.pop("host", ""), options.pop("port", "")
-    # ASGI threads come and go; a pool keeps their connections.
+    # Under ASGI threads are short-lived, so a pool keeps the connections open between requests.
     options["pool"] = {"min_size": 1, "max_size": 16, "timeout": 10}
     return {
         "ENGINE": "django.db.backends.postgresql",
@@ -31,17 +32,19 @@ def postgres(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
         "HOST": host or ",".join(address.hosts),
         "PORT": ",".join(address.ports) if any(address.ports) else port,
         "OPTIONS": options,
-        # A pooled connection that died with its server must not cost the next caller an error (T05).
+        # A pooled connection that broke when the server restarted must not fail the next request (T05).
         "CONN_HEALTH_CHECKS": True,
-        # A pooler in transaction mode gives the next statement another session, which has no such cursor.
+        # A pooler in transaction mode may run the next statement in another session, where the cursor is
+        # unknown.
         "DISABLE_SERVER_SIDE_CURSORS": True,
     }
 
 
 def one_session(settings: dict[str, Any]) -> str:
-    """The same as an address, for one lasting connection straight to the server.
+    """Convert the result of `postgres` to a URL for one long-lived connection without a pooler.
 
-    So the limits of waiting can travel with it: no migration runs for who uses this.
+    Such a connection can carry the timeouts as options. The service signer needs that, because it does not
+    run the migration that sets them on the database role.
     """
     names = {"dbname": "NAME", "user": "USER", "password": "PASSWORD", "host": "HOST", "port": "PORT"}
     options = {key: settings[name] for key, name in names.items() if settings[name]} | settings["OPTIONS"]
@@ -52,22 +55,24 @@ def one_session(settings: dict[str, Any]) -> str:
 
 
 def _known_options() -> set[str]:
-    # A site on SQLite does not need the library.
+    # The import is local because a coordinator on SQLite does not need psycopg.
     from psycopg import pq
 
     return {option.keyword.decode() for option in pq.Conninfo.get_defaults()}
 
 
 def sqlite(path: Path, *, test: Path | None = None) -> dict[str, Any]:
-    """Django's settings for a file; test: the one that tests use, since a database in memory has other
-    locks."""
+    """Return Django's database settings for the SQLite file at `path`.
+
+    `test` is the file for tests. They need a file because an in-memory database has different locking.
+    """
     return {
         "ENGINE": "django.db.backends.sqlite3",
         "NAME": path,
         "TEST": {"NAME": test},
         "OPTIONS": {
-            # IMMEDIATE: a transaction that will write takes the lock at once, so it never fails half-way
-            # (SQLITE_BUSY).
+            # With IMMEDIATE a transaction takes the write lock when it begins, so it never fails half-way
+            # with SQLITE_BUSY.
             "transaction_mode": "IMMEDIATE",
             "timeout": 20,
             "init_command": "PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; PRAGMA busy_timeout=20000;",

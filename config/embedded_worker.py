@@ -1,7 +1,7 @@
-"""The Celery worker and its beat as threads of the one web process: nothing to install for a first run.
+"""The embedded worker: Celery's worker and beat as threads of the web process, so a demo needs no broker.
 
-Correct although everything in memory is lost with the process: the rows say what is due, and the first
-sweep after a start rings for it. Production runs `celery worker` and `celery beat` instead.
+Queued tasks are lost when the process ends. That is safe because the database records which work is due, and
+the first sweep after a start enqueues it again. Production runs `celery worker` and `celery beat` instead.
 """
 
 import threading
@@ -18,7 +18,7 @@ _STOP_TIMEOUT_S = 10.0
 
 
 class EmbeddedWorker:
-    """One worker thread that runs tasks one after the other, and one beat thread. No signal handlers."""
+    """A worker thread that runs one task at a time, and a beat thread. It sets no signal handlers."""
 
     def __init__(self) -> None:
         app.set_default()
@@ -35,11 +35,12 @@ class EmbeddedWorker:
         self._beat: Any = EmbeddedService(app, thread=True, scheduler_cls=Scheduler)
 
     def start(self) -> None:
+        """Release stale leases, start both threads and enqueue the first sweep."""
         from runtime import workers
         from tss import jobs
         from webhooks import courier
 
-        # Whoever held a lease was a thread of the process before this one.
+        # Any lease that is still held belongs to a thread of the previous process.
         jobs.release_all()
         courier.release_all()
         self._thread.start()
@@ -47,9 +48,9 @@ class EmbeddedWorker:
         workers.call("tss.tasks.sweep")
 
     def stop(self) -> None:
-        """End both threads after the task that runs now. Raises RuntimeError if they do not end."""
+        """Stop both threads after the current task. Raises RuntimeError if the worker does not stop."""
         self._beat.stop()
-        # EX_OK; the consumer looks at it between two messages.
+        # The value is the exit status EX_OK. Celery's consumer checks it between two messages.
         worker_state.should_stop = 0  # type: ignore[assignment]
         self._thread.join(_STOP_TIMEOUT_S)
         worker_state.should_stop = None
@@ -62,7 +63,7 @@ _lock = threading.Lock()
 
 
 def start() -> None:
-    """Start the worker of this process, once."""
+    """Start this process's embedded worker, unless it is already running."""
     global _running
     with _lock:
         if _running is None:
@@ -71,7 +72,7 @@ def start() -> None:
 
 
 def stop() -> None:
-    """Stop it, if it runs."""
+    """Stop this process's embedded worker if it is running."""
     global _running
     with _lock:
         worker, _running = _running, None

@@ -1,7 +1,9 @@
-"""Settings from the environment, or from files that it names: secrets of a container are files.
+"""Typed readers for environment variables.
 
-What can only mean one thing is taken as that: spaces around a value, and the quotes that Docker and others
-keep from an environment file. The rest is refused by the variable's name; a message never shows a value.
+Each variable NAME may instead come from the file that NAME_FILE points to, which is how containers get
+secrets. Harmless variations are accepted: spaces around a value, and the quotes that Docker and others leave
+in values from an environment file. Anything else is rejected with a message that names the variable but never
+shows its value.
 """
 
 import ipaddress
@@ -17,16 +19,15 @@ _MAX_PORT = 65535
 
 
 class BadSetting(ImproperlyConfigured, SystemExit):
-    """Uncaught, it ends the program with its one line and status 1: a trace helps no operator."""
+    """A configuration error. If uncaught, it prints one line without a traceback and exits with status 1."""
 
-    def __init__(self, line: str) -> None:
-        super().__init__(line)
-        self.code = line
+    def __init__(self, message: str) -> None:
+        super().__init__(message)
+        self.code = message
 
 
 def secret(name: str) -> str:
-    """The variable `name` as it stands, or the text of the file that NAME_FILE names; "" where neither is
-    set."""
+    """Return the raw variable `name`, or the content of the file in NAME_FILE, or "" if neither is set."""
     value, file = os.environ.get(name, ""), _plain(os.environ.get(f"{name}_FILE", ""))
     if value and file:
         raise BadSetting(f"set {name} or {name}_FILE, not both")
@@ -44,22 +45,22 @@ def secret(name: str) -> str:
 
 
 def text(name: str, default: str = "") -> str:
-    """The same of an address, a name or a number: without spaces and quotes around it."""
+    """Return the variable `name` without surrounding spaces and quotes, or `default` if it is empty."""
     return _plain(secret(name)) or default
 
 
 def required(name: str) -> str:
-    """The same, of what the process cannot do without."""
+    """Return the variable `name` without surrounding spaces and quotes. Raises `BadSetting` if unset."""
     return text(name) or _missing(name)
 
 
 def required_secret(name: str) -> str:
-    """A secret that the process cannot do without, as it stands."""
+    """Return the secret in the variable `name` unchanged. Raises `BadSetting` if it is unset."""
     return secret(name) or _missing(name)
 
 
 def token(name: str) -> str:
-    """An optional bearer token that cannot be guessed."""
+    """Return the optional bearer token in the variable `name`, which must be too long to guess."""
     value = text(name)
     if value and len(value) < _MIN_TOKEN:
         raise BadSetting(f"{name} must have at least {_MIN_TOKEN} characters")
@@ -67,7 +68,7 @@ def token(name: str) -> str:
 
 
 def choice(name: str, allowed: Collection[str], default: str) -> str:
-    """One of the `allowed` words, in capitals or not."""
+    """Return the variable `name` in lower case. It must be one of `allowed`."""
     value = text(name, default).lower()
     if value not in allowed:
         raise BadSetting(f"{name} must be {' or '.join(allowed)}")
@@ -75,7 +76,7 @@ def choice(name: str, allowed: Collection[str], default: str) -> str:
 
 
 def whole_number(name: str, default: int) -> int:
-    """A whole number above zero."""
+    """Return the variable `name` as a positive integer."""
     value = text(name, str(default))
     if not re.fullmatch(r"[1-9][0-9]{0,9}", value):
         raise BadSetting(f"{name} must be a whole number above zero")
@@ -83,6 +84,7 @@ def whole_number(name: str, default: int) -> int:
 
 
 def port(name: str, default: int) -> int:
+    """Return the variable `name` as a TCP port number."""
     value = whole_number(name, default)
     if value > _MAX_PORT:
         raise BadSetting(f"{name} must be a port number")
@@ -90,12 +92,12 @@ def port(name: str, default: int) -> int:
 
 
 def words(name: str) -> list[str]:
-    """Words with commas or spaces between them."""
-    return [_plain(word) for word in re.split(r"[,\s]+", text(name)) if _plain(word)]
+    """Return the items in the variable `name`, which are separated by commas or spaces."""
+    return [_plain(item) for item in re.split(r"[,\s]+", text(name)) if _plain(item)]
 
 
 def ports(name: str) -> tuple[int, ...]:
-    """Port numbers."""
+    """Return the list of TCP port numbers in the variable `name`."""
     values = words(name)
     if not all(re.fullmatch(r"[1-9][0-9]{0,4}", value) and int(value) <= _MAX_PORT for value in values):
         raise BadSetting(f"{name} must be port numbers with commas between them")
@@ -103,7 +105,7 @@ def ports(name: str) -> tuple[int, ...]:
 
 
 def networks(name: str) -> tuple[str, ...]:
-    """Networks in CIDR notation."""
+    """Return the list of networks, in CIDR notation, in the variable `name`."""
     try:
         return tuple(str(ipaddress.ip_network(value)) for value in words(name))
     except ValueError:
@@ -111,17 +113,20 @@ def networks(name: str) -> tuple[str, ...]:
 
 
 def chains(name: str) -> dict[int, str]:
-    """Addresses of nodes by the id of their chain, as 1=https://..."""
-    found = {}
-    for word in words(name):
-        number, _, url = word.partition("=")
-        if not re.fullmatch(r"[1-9][0-9]{0,15}", number) or not re.fullmatch(r"https?://[^\s#]+", url):
+    """Return the URLs of RPC providers by chain id, from items of the form 1=https://... in the variable
+    `name`.
+    """
+    providers = {}
+    for item in words(name):
+        chain_id, _, url = item.partition("=")
+        if not re.fullmatch(r"[1-9][0-9]{0,15}", chain_id) or not re.fullmatch(r"https?://[^\s#]+", url):
             raise BadSetting(f"{name} must be chains as 1=https://node.example.com, with commas between them")
-        found[int(number)] = url
-    return found
+        providers[int(chain_id)] = url
+    return providers
 
 
 def _plain(value: str) -> str:
+    """Strip spaces and one pair of matching quotes from both ends of `value`."""
     value = value.strip()
     quoted = len(value) > 1 and value[0] == value[-1] and value[0] in "'\""
     return value[1:-1].strip() if quoted else value

@@ -19,15 +19,17 @@ from config.layers.programs import share_threads
 
 
 class Handler(ASGIHandler):
+    """Django's ASGI handler with an additional fast path for API requests."""
+
     async def at_once(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Respond to an API request on the short path. A client's disconnect does not cancel the view."""
-        message = await receive()  # all of it, by BodyCap
+        message = await receive()  # `BodyCap` delivers the whole body in one message
         if message["type"] != "http.request":
             return
         set_script_prefix(get_script_prefix(scope))
-        made: tuple[Any, Any] = self.create_request(scope, BytesIO(message["body"]))
-        request, refusal = made
+        created: tuple[Any, Any] = self.create_request(scope, BytesIO(message["body"]))
+        request, error_response = created
         if request is not None:
             share_threads(request)
-        answer: Any = self.send_response  # whose types are narrower than ASGI's
-        await answer(refusal or await self.get_response_async(request), send)
+        send_response: Any = self.send_response  # typed as Any: its annotations are narrower than ASGI's
+        await send_response(error_response or await self.get_response_async(request), send)

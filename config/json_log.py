@@ -1,4 +1,4 @@
-"""Log lines as JSON objects, one a line, with what each is about."""
+"""The JSON log formatter, and a log filter that drops the tracebacks of client errors."""
 
 import json
 import logging
@@ -11,7 +11,11 @@ from audit import log_context
 
 
 class JsonFormatter(logging.Formatter):
-    """time (RFC 3339, UTC), level, logger, message, the ids of log_context, `exception`: a traceback."""
+    """A formatter that writes each log record as one JSON object on one line.
+
+    The fields are "time" (RFC 3339, UTC), "level", "logger", "message", the ids from `log_context`, and
+    "exception" if there is a traceback.
+    """
 
     def format(self, record: logging.LogRecord) -> str:
         fields = {
@@ -27,7 +31,7 @@ class JsonFormatter(logging.Formatter):
 
 
 class RefusalsInOneLine(logging.Filter):
-    """A call that was refused or leads nowhere is no fault of the site: its traceback helps nobody."""
+    """A log filter that removes the traceback of a 400, 403 or 404, which is not the coordinator's fault."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         error = record.exc_info[1] if isinstance(record.exc_info, tuple) else None

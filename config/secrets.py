@@ -1,4 +1,4 @@
-"""Secrets that the coordinator keeps in files."""
+"""Random secrets that the coordinator generates on first use and stores in files."""
 
 import contextlib
 import os
@@ -8,9 +8,9 @@ from pathlib import Path
 
 
 def secret_file(path: Path) -> bytes:
-    """The 32 random bytes kept in `path` (mode 600), made on first use.
+    """Return the 32 random bytes in the file at `path`, creating the file (mode 600) if it is missing.
 
-    Safe when two processes start at once.
+    This is safe when two processes start at the same time.
     """
     if not path.exists():
         _make(path)
@@ -21,13 +21,13 @@ def secret_file(path: Path) -> bytes:
 
 
 def _make(path: Path) -> None:
-    # Whole before it has its name: another process that starts now must not read half of it.
+    # The file is complete before it gets its final name, so that another process cannot read half of it.
     descriptor, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}-")
     with os.fdopen(descriptor, "w") as file:
         file.write(secrets.token_bytes(32).hex())
         file.flush()
         os.fsync(file.fileno())
-    # Another one may have been first; then its file stays.
+    # If another process created the file first, that file is kept.
     with contextlib.suppress(FileExistsError):
         os.link(name, path)
     os.unlink(name)

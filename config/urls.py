@@ -1,4 +1,4 @@
-"""The site's paths: the compatible API, the nodes' API, the admin."""
+"""The coordinator's root URL configuration: the APIs, the web pages, the health checks and the metrics."""
 
 from django.contrib import admin
 from django.urls import include, path
@@ -8,7 +8,7 @@ from config.views import event_stream, openapi, site
 from waas import signer_api
 
 urlpatterns = [
-    # Who has not logged in is asked to on the way.
+    # The inbox redirects anonymous users to the login page.
     path("", RedirectView.as_view(pattern_name="admin:inbox")),
     path("v2/openapi.json", openapi.OpenApiView.as_view()),
     path("v2/events/stream", event_stream.EventStream.as_view()),

@@ -1,1 +1,1 @@
-"""What a call passes on its way to a view, and its answer on the way back."""
+"""The coordinator's middleware: ASGI middleware around Django, and Django middleware."""

@@ -1,14 +1,14 @@
-"""Pages of every origin may call the wallets' API and read what it answers, refusals and unknown paths too.
+"""CORS middleware that lets pages of any origin use the wallet API and read all responses, including errors.
 
-There is no cookie that a page could misuse, only a token that it must have. Without these headers a browser
-tells the vendor's client "Network Error", whatever the answer was.
+This is safe because the API uses no cookie that a page could misuse, only a token that the page must have.
+Without these headers, Dynamic's client in a browser reports "Network Error" whatever the response was.
 """
 
 import re
 
 from config.layers.asgi_types import WALLETS_PREFIX, App, Message, Receive, Scope, Send, is_under
 
-# Header names, in a list as browsers write it.
+# This matches a comma-separated list of header names, as browsers send it.
 _NAMES = re.compile(rb"[a-z0-9-]+(?: *, *[a-z0-9-]+)*", re.IGNORECASE)
 _MAX_NAMES = 4096
 _READABLE = (
@@ -18,7 +18,9 @@ _READABLE = (
 
 
 class AnyOrigin:
-    """Answers what browsers ask before a call, and adds to every answer that pages may read it."""
+    """ASGI middleware that responds to preflight requests and adds CORS headers to the wallet API's
+    responses.
+    """
 
     def __init__(self, app: App) -> None:
         self._app = app
@@ -27,30 +29,31 @@ class AnyOrigin:
         if scope["type"] != "http" or not is_under(scope, WALLETS_PREFIX):
             await self._app(scope, receive, send)
             return
-        asked = dict(scope["headers"])
-        method = asked.get(b"access-control-request-method", b"")
+        request_headers = dict(scope["headers"])
+        method = request_headers.get(b"access-control-request-method", b"")
         if scope["method"] == "OPTIONS" and method.isalpha():
-            await _allow(method, asked.get(b"access-control-request-headers", b""), send)
+            await _allow(method, request_headers.get(b"access-control-request-headers", b""), send)
             return
 
-        async def take(message: Message) -> None:
+        async def send_with_cors(message: Message) -> None:
             if message["type"] == "http.response.start":
                 message = {**message, "headers": [*message.get("headers", ()), *_READABLE]}
             await send(message)
 
-        await self._app(scope, receive, take)
+        await self._app(scope, receive, send_with_cors)
 
 
-async def _allow(method: bytes, names: bytes, send: Send) -> None:
-    """Whatever method and headers the page wants to send: what comes of them the call itself says.
+async def _allow(method: bytes, header_names: bytes, send: Send) -> None:
+    """Respond to a preflight request by allowing the method and the headers that it asks for.
 
-    The vendor's clients send more headers with each version.
+    There is no fixed list because Dynamic's clients send more headers with each version. The actual request
+    is still checked as usual.
     """
-    known = len(names) <= _MAX_NAMES and _NAMES.fullmatch(names) is not None
+    well_formed = len(header_names) <= _MAX_NAMES and _NAMES.fullmatch(header_names) is not None
     headers = [
         *_READABLE,
         (b"access-control-allow-methods", method),
-        *([(b"access-control-allow-headers", names)] if known else []),
+        *([(b"access-control-allow-headers", header_names)] if well_formed else []),
         (b"access-control-max-age", b"600"),
         (b"vary", b"access-control-request-method, access-control-request-headers"),
     ]

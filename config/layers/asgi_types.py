@@ -1,4 +1,4 @@
-"""The few ASGI shapes that the layers around the framework share."""
+"""ASGI type aliases and small helpers that the ASGI middleware shares."""
 
 import json
 from collections.abc import Awaitable, Callable, Mapping, MutableMapping
@@ -10,12 +10,12 @@ Receive: TypeAlias = Callable[[], Awaitable[Message]]
 Send: TypeAlias = Callable[[Message], Awaitable[None]]
 App: TypeAlias = Callable[[Scope, Receive, Send], Awaitable[None]]
 
-# Wallets' clients know another form of errors than those of /v2.
+# This is the prefix of the wallet API, whose clients expect a different error format than those of /v2.
 WALLETS_PREFIX = "/api/v0"
 
 
 def is_under(scope: Scope, prefix: str) -> bool:
-    """Whether the decoded path, which is what the framework routes by, is `prefix` or below it."""
+    """Return whether the request's decoded path, which Django routes by, is `prefix` or lies below it."""
     path: str = scope["path"]
     return path == prefix or path.startswith(f"{prefix}/")
 
@@ -23,7 +23,10 @@ def is_under(scope: Scope, prefix: str) -> bool:
 def json_answer(
     status: int, value: Mapping[str, str | int], *, close: bool = False
 ) -> tuple[Message, Message]:
-    """A JSON object as ASGI messages; close: hang up afterwards, the request was not read."""
+    """Return the two ASGI messages of a JSON response.
+
+    Set `close` to close the connection afterwards, which is necessary if the request body was not read.
+    """
     body = json.dumps(value).encode()
     headers = [(b"content-type", b"application/json"), (b"content-length", str(len(body)).encode())]
     if close:
@@ -35,5 +38,5 @@ def json_answer(
 
 
 def error_body(code: int, message: str, error_id: str) -> dict[str, str | int]:
-    """The body of errors under /v2 (docs/api.md)."""
+    """Return the body of an error response under /v2 (docs/api.md)."""
     return {"error_code": code, "error_message": message, "error_id": error_id}

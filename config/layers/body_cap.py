@@ -1,4 +1,4 @@
-"""No request body is kept beyond its cap, whatever its Content-Length says or leaves out."""
+"""Middleware that limits the size of request bodies, even if Content-Length is missing or wrong."""
 
 import asyncio
 import logging
@@ -22,15 +22,17 @@ from config.layers.response_signing import PREFIX
 logger = logging.getLogger("quorate.api")
 
 _INVALID = 2006
-# A client that is hung up on while it sends loses the answer (RFC 9112, 9.6): what it sends on is thrown away
-# for a while, within these bounds.
+# If the server closes the connection while the client is still sending, the client loses the response (RFC
+# 9112, 9.6). The rest of an oversized body is therefore read and discarded, within these limits.
 _DRAIN_BYTES = 64 * 1024 * 1024
 _DRAIN_S = 5.0
 _IDLE_S = 0.5
 
 
 class BodyCap:
-    """Reads the body itself, up to the cap, and hands it on as one piece with its true length."""
+    """ASGI middleware that reads the body up to the limit and passes it on in one message, with its true
+    length.
+    """
 
     def __init__(self, app: App) -> None:
         self._app = app
@@ -39,19 +41,19 @@ class BodyCap:
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
-        from_clients = is_under(scope, PREFIX) or is_under(scope, WALLETS_PREFIX)
-        cap = settings.MAX_API_BODY_BYTES if from_clients else settings.MAX_BODY_BYTES
-        body = await _read(scope, receive, cap)
+        is_client_api = is_under(scope, PREFIX) or is_under(scope, WALLETS_PREFIX)
+        limit = settings.MAX_API_BODY_BYTES if is_client_api else settings.MAX_BODY_BYTES
+        body = await _read(scope, receive, limit)
         if body is None:
             await _drain(scope, receive)
-            await _refuse(scope, send, cap)
+            await _refuse(scope, send, limit)
             return
         sent = False
 
         async def replay() -> Message:
             nonlocal sent
             if sent:
-                return await receive()  # only a disconnect can follow
+                return await receive()  # only a disconnect can follow the body
             sent = True
             return {"type": "http.request", "body": body, "more_body": False}
 
@@ -60,25 +62,27 @@ class BodyCap:
         await self._app({**scope, "headers": headers}, replay, send)
 
 
-async def _read(scope: Scope, receive: Receive, cap: int) -> bytes | None:
+async def _read(scope: Scope, receive: Receive, limit: int) -> bytes | None:
+    """Return the request body, or None if it exceeds `limit` bytes or its Content-Length is invalid."""
     declared = [value for name, value in scope["headers"] if name == b"content-length"]
-    if any(not value.isdigit() or len(value) > 15 or int(value) > cap for value in declared):
+    if any(not value.isdigit() or len(value) > 15 or int(value) > limit for value in declared):
         return None
     body = bytearray()
     while True:
         message = await receive()
         if message["type"] != "http.request":
-            return bytes(body)  # the client has gone; the framework finds out by itself
+            return bytes(body)  # the client has disconnected, which Django detects by itself
         body += message.get("body", b"")
-        if len(body) > cap:
+        if len(body) > limit:
             return None
         if not message.get("more_body", False):
             return bytes(body)
 
 
 async def _drain(scope: Scope, receive: Receive) -> None:
+    """Read and discard the rest of the request body, so that the client can receive the error response."""
     if any(name == b"expect" for name, _ in scope["headers"]):
-        return  # the client waits for leave to send, and gets the answer instead
+        return  # the client waits for "100 Continue" and gets the error response instead
     clock = asyncio.get_running_loop().time
     end, left = clock() + _DRAIN_S, _DRAIN_BYTES
     while left > 0 and clock() < end:
@@ -91,11 +95,11 @@ async def _drain(scope: Scope, receive: Receive) -> None:
         left -= len(message.get("body", b""))
 
 
-async def _refuse(scope: Scope, send: Send, cap: int) -> None:
+async def _refuse(scope: Scope, send: Send, limit: int) -> None:
     error_id = uuid.uuid4().hex
-    logger.info("%s %s %s: body above %d bytes", error_id, scope["method"], ascii(scope["path"]), cap)
-    message = f"the body is larger than {cap} bytes"
-    wallets = is_under(scope, WALLETS_PREFIX)
-    body = {"error": message} if wallets else error_body(_INVALID, message, error_id)
+    logger.info("%s %s %s: body above %d bytes", error_id, scope["method"], ascii(scope["path"]), limit)
+    message = f"the body is larger than {limit} bytes"
+    is_wallet_api = is_under(scope, WALLETS_PREFIX)
+    body = {"error": message} if is_wallet_api else error_body(_INVALID, message, error_id)
     for part in json_answer(400, body, close=True):
         await send(part)

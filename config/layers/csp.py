@@ -17,12 +17,12 @@ POLICY = (
 
 @sync_and_async_middleware
 def content_security_policy(get_response: Callable[[HttpRequest], Any]) -> Callable[[HttpRequest], Any]:
-    """Give every answer the policy, unless its view has set one itself."""
+    """Add the Content-Security-Policy header to every response whose view has not set its own."""
     if iscoroutinefunction(get_response):
 
         async def protect_async(request: HttpRequest) -> HttpResponseBase:
-            answer: Awaitable[HttpResponseBase] = get_response(request)
-            return _protect(await answer)
+            pending: Awaitable[HttpResponseBase] = get_response(request)
+            return _protect(await pending)
 
         return protect_async
 

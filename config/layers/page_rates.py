@@ -1,7 +1,7 @@
-"""How fast one person may ask for pages, and one address for those before the login.
+"""The rate limit for web pages: per user, or per IP address before login.
 
-A person reads, votes and keeps a few pages open that follow what happens; whoever is faster is no reader.
-Guesses at passwords and codes are counted apart (accounts.services.lockout).
+The limit leaves room for a person who reads, votes and keeps a few live pages open. Guesses of passwords and
+TOTP codes are counted separately, in `accounts.services.lockout`.
 """
 
 from collections.abc import Awaitable, Callable
@@ -18,9 +18,9 @@ _PAGES = ("/account/", "/admin/")
 
 
 class PageRates:
-    """Answers 429 with Retry-After where the person or the address has none left, before anything is read.
+    """Middleware that responds with 429 and Retry-After, before the view runs, if the rate limit is exceeded.
 
-    Async-capable like all of the site's middleware.
+    It is asynchronous, because all of the coordinator's middleware must be.
     """
 
     async_capable = True
@@ -37,9 +37,10 @@ class PageRates:
 
 
 def _wait(request: HttpRequest) -> int:
-    name = f"user:{request.user.pk}" if request.user.is_authenticated else f"address:{_address(request)}"
+    """Count the request and return how many seconds the client must wait, or 0 if the request is allowed."""
+    bucket = f"user:{request.user.pk}" if request.user.is_authenticated else f"address:{_address(request)}"
     per_second, burst = settings.QUORATE["PAGE_RATE"], settings.QUORATE["PAGE_BURST"]
-    return rates.take(f"pages:{name}", per_second=per_second, burst=burst)
+    return rates.take(f"pages:{bucket}", per_second=per_second, burst=burst)
 
 
 def _address(request: HttpRequest) -> str:
@@ -47,12 +48,12 @@ def _address(request: HttpRequest) -> str:
 
 
 def _refusal(request: HttpRequest, seconds: int) -> HttpResponseBase:
-    words = f"Too many pages at once: wait {seconds} s."
+    message = f"Too many pages at once: wait {seconds} s."
     response: HttpResponseBase
     if request.method == "POST" and request.content_type == "application/json":
-        response = JsonResponse({"error": words, "field": ""}, status=429)
+        response = JsonResponse({"error": message, "field": ""}, status=429)
     else:
-        response = render(request, "accounts/busy.html", {"words": words}, status=429)
+        response = render(request, "accounts/busy.html", {"words": message}, status=429)
     response["Retry-After"] = str(seconds)
     response["Cache-Control"] = "no-store"
     return response

@@ -1,8 +1,8 @@
-"""Calls of programs pass by the middleware that is for pages.
+"""Middleware that lets API requests and health checks skip the middleware that only web pages need.
 
-They sign what they ask and have no session, and each of Django's own middlewares costs a call two changes of
-thread. Health checks and Prometheus ask by address, whose Host need not be in ALLOWED_HOSTS: a page of
-somebody else that had its name lead here could not send that.
+API clients sign their requests and have no session, and each of Django's own middleware classes costs a
+request two thread switches. Health checks and Prometheus connect by IP address, so their Host header need not
+be in ALLOWED_HOSTS. That does not permit DNS rebinding, in which the browser sends the attacker's host name.
 """
 
 from collections.abc import Awaitable, Callable
@@ -31,38 +31,40 @@ Answer = Callable[[HttpRequest], Awaitable[HttpResponseBase]]
 
 @async_only_middleware
 def answer_programs(get_response: Answer) -> Answer:
-    """Answer what is under the programs' prefixes, with the security headers that pages have."""
+    """Call the views of API requests and health checks directly, and add the usual security headers."""
     security = SecurityMiddleware(get_response)
 
-    async def answer(request: HttpRequest) -> HttpResponseBase:
+    async def middleware(request: HttpRequest) -> HttpResponseBase:
         if not is_of_program(request.path_info):
             return await get_response(request)
         if request.path_info not in _STATUS or not _asks_by_address(request):
-            request.get_host()  # raises DisallowedHost, which is a 400
+            request.get_host()  # raises DisallowedHost, which becomes a 400 response
         match = request.resolver_match = _resolved(request.path_info, settings.ROOT_URLCONF)
         response: Any = await _answered(match, request)
         if isinstance(response, HttpResponse) and response.status_code != HTTPStatus.NO_CONTENT:
             response.headers.setdefault("Content-Length", str(len(response.content)))
-        answered: HttpResponseBase = security.process_response(request, response)
-        return answered
+        secured: HttpResponseBase = security.process_response(request, response)
+        return secured
 
-    return answer
+    return middleware
 
 
-# Django tries one pattern after the other, and most calls go to a few paths.
+# Resolving is cached because Django tries the URL patterns one by one, and most requests go to a few paths.
 _resolved = lru_cache(maxsize=256)(resolve)
 
 
 def is_of_program(path: str) -> bool:
+    """Return whether `path` belongs to one of the APIs, a health check or the metrics."""
     return path in _STATUS or path.startswith(_PREFIXES)
 
 
 def share_threads(request: HttpRequest) -> None:
-    """Let its view run in any thread, and not in the one that Django's handler made for this call."""
+    """Mark the request so that its view runs in the shared thread pool, not in a thread of its own."""
     setattr(request, _SHARES, True)
 
 
 async def _answered(match: ResolverMatch, request: HttpRequest) -> Any:
+    """Call the resolved view. A synchronous view runs in a thread and may use `Prefer: wait`."""
     view = match.func
     if iscoroutinefunction(view):
         return await view(request, *match.args, **match.kwargs)

@@ -1,4 +1,4 @@
-"""Every HTTP call gets an id that stands in its answer and in each log line written for it."""
+"""Middleware that gives each HTTP request an id, which appears in its response and in its log lines."""
 
 import uuid
 
@@ -7,7 +7,11 @@ from config.layers.asgi_types import App, Message, Receive, Scope, Send
 
 
 class RequestIds:
-    """Outermost of the layers. The id is made here: one from the caller could forge lines of another call."""
+    """The outermost ASGI middleware, which sets X-Request-Id.
+
+    The id is always generated here. With an id of its own choice, a client could forge the log lines of
+    another request.
+    """
 
     def __init__(self, app: App) -> None:
         self._app = app
@@ -15,11 +19,11 @@ class RequestIds:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request_id = uuid.uuid4().hex
 
-        async def name(message: Message) -> None:
+        async def send_with_id(message: Message) -> None:
             if message["type"] == "http.response.start":
                 headers = [*message["headers"], (b"x-request-id", request_id.encode())]
                 message = {**message, "headers": headers}
             await send(message)
 
         with log_context.about(request_id=request_id):
-            await self._app(scope, receive, name)
+            await self._app(scope, receive, send_with_id)

@@ -1,7 +1,7 @@
-"""Every buffered answer under /v2 is signed, framework errors included (docs/api.md).
+"""Middleware that signs every response under /v2, including Django's own error responses (docs/api.md).
 
-An ASGI layer outside the framework, so that no answer can pass it by. A stream (text/event-stream) is exempt:
-each of its events carries its own signature.
+It is ASGI middleware outside Django, so that no response can bypass it. An event stream (text/event-stream)
+is exempt, because each of its events carries its own signature.
 """
 
 import logging
@@ -24,38 +24,41 @@ _NO_BODY = (204, 304)
 
 
 def signing_key() -> SigningKey:
-    """The site's response key, from its settings."""
+    """Return the coordinator's current response signing key, from the settings."""
     return _key(settings.QUORATE["RESPONSE_SIGNING_KEY"])
 
 
 def public_key() -> str:
-    """What clients verify answers with, hex."""
+    """Return the public key, in hex, with which clients verify responses."""
     return bytes(signing_key().verify_key).hex()
 
 
 def next_public_key() -> str:
-    """What they will verify answers with, "" while no other key is to come."""
+    """Return the next public key, in hex, during a key rotation, or "" if no rotation is in progress."""
     seed = settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"]
     return bytes(_key(seed).verify_key).hex() if seed else ""
 
 
-def key_known_to(client: str) -> SigningKey:
-    """The site's key, or the next one for whom that was learnt by. client: ApiKey.response_key."""
-    moved = client and client == next_public_key()
-    return _key(settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"]) if moved else signing_key()
+def key_known_to(client_key: str) -> SigningKey:
+    """Return the next signing key if the client has already switched to it, and otherwise the current key.
+
+    `client_key` is the public key that the client verifies with (`ApiKey.response_key`).
+    """
+    has_switched = client_key and client_key == next_public_key()
+    return _key(settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"]) if has_switched else signing_key()
 
 
 async def _key_for(scope: Scope) -> SigningKey:
-    """What the caller of an API call verifies the answer with."""
+    """Return the signing key whose public key the request's client verifies with."""
     if not next_public_key():
         return signing_key()
-    # A relay by itself signs nothing, and has no such table.
+    # The import is local because a standalone relay signs nothing and does not have this table.
     from vaults.models import ApiKey
 
-    named = next((value for name, value in scope["headers"] if name == b"biz-api-key"), b"")
-    keys = ApiKey.objects.filter(public_key=named.decode("latin-1").lower())
-    known = keys.values_list("response_key", flat=True)
-    return key_known_to(await in_thread(lambda: known.first() or ""))
+    api_public_key = next((value for name, value in scope["headers"] if name == b"biz-api-key"), b"")
+    keys = ApiKey.objects.filter(public_key=api_public_key.decode("latin-1").lower())
+    response_keys = keys.values_list("response_key", flat=True)
+    return key_known_to(await in_thread(lambda: response_keys.first() or ""))
 
 
 @lru_cache(maxsize=4)
@@ -64,7 +67,7 @@ def _key(seed: bytes) -> SigningKey:
 
 
 class ResponseSigning:
-    """Signs what the inner application answers under /v2; turns its crash into a signed 500."""
+    """ASGI middleware that signs responses under /v2 and turns an unhandled exception into a signed 500."""
 
     def __init__(self, app: App) -> None:
         self._app = app
@@ -74,24 +77,24 @@ class ResponseSigning:
             await self._app(scope, receive, send)
             return
         key = await _key_for(scope)
-        answer = _Answer(scope["method"], send, key)
+        sender = _Answer(scope["method"], send, key)
         try:
-            await self._app(scope, receive, answer.take)
+            await self._app(scope, receive, sender.take)
         except Exception as error:
-            if answer.streaming:
+            if sender.streaming:
                 raise
             error_id = uuid.uuid4().hex
-            # The path is the caller's text; ascii() keeps it from forging log lines.
+            # The client controls the path, so ascii() escapes it to prevent forged log lines.
             path = ascii(scope["path"])
             logger.exception("%s %s %s: %s", error_id, scope["method"], path, type(error).__name__)
-            answer = _Answer(scope["method"], send, key)
+            sender = _Answer(scope["method"], send, key)
             message = "internal error; the server's log has it under the error_id"
             for part in json_answer(500, error_body(2000, message, error_id)):
-                await answer.take(part)
+                await sender.take(part)
 
 
 class _Answer:
-    """Holds an answer back until its last part is known."""
+    """A wrapper of ASGI's `send` that buffers a response until it is complete, then signs and sends it."""
 
     def __init__(self, method: str, send: Send, key: SigningKey) -> None:
         self._method = method
@@ -120,15 +123,15 @@ class _Answer:
 
     async def _finish(self) -> None:
         status: int = self._start["status"]
-        whole = bytes(self._body)
-        # What is signed is what arrives: HTTP carries no body in these cases.
-        body = b"" if self._method == "HEAD" or status in _NO_BODY else whole
+        full_body = bytes(self._body)
+        # The signature must cover what the client receives, and HTTP sends no body in these cases.
+        body = b"" if self._method == "HEAD" or status in _NO_BODY else full_body
         timestamp = str(time.time_ns() // 1_000_000)
         headers: list[Any] = [
             (name, value) for name, value in self._start["headers"] if name.lower() != b"content-length"
         ]
         if status not in _NO_BODY:
-            headers.append((b"content-length", str(len(whole)).encode()))
+            headers.append((b"content-length", str(len(full_body)).encode()))
         headers.append((b"biz-timestamp", timestamp.encode()))
         headers.append((b"biz-resp-signature", sign_answer(self._key, body, timestamp).encode()))
         await self._send({**self._start, "headers": headers})

@@ -1,4 +1,4 @@
-"""Static files without a thread for every other request."""
+"""Asynchronous middleware that serves static files with WhiteNoise."""
 
 from collections.abc import Awaitable, Callable
 
@@ -10,9 +10,9 @@ from whitenoise.responders import StaticFile  # type: ignore[import-untyped]
 
 
 class StaticFiles(WhiteNoiseMiddleware):  # type: ignore[misc] # the library has no types
-    """WhiteNoise's middleware is synchronous: under ASGI each long poll would hold a thread all the time.
+    """An asynchronous version of WhiteNoise's middleware, which uses a thread only to read a static file.
 
-    This one reads a file in a thread and lets everything else pass.
+    The original is synchronous, so under ASGI each long poll would occupy a thread for as long as it waits.
     """
 
     async_capable = True

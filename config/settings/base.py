@@ -1,4 +1,4 @@
-"""What every way of running the coordinator has in common."""
+"""The settings that all deployments of the coordinator share, with their defaults."""
 
 from pathlib import Path
 from typing import Any
@@ -9,7 +9,7 @@ from config.environment import choice
 BASE_DIR = Path(__file__).resolve().parent.parent.parent
 
 INSTALLED_APPS = [
-    # Before the framework's admin, whose frame it gives another look.
+    # The dashboard comes before Django's admin, because it overrides the admin's templates.
     "dashboard.apps.DashboardConfig",
     "dashboard.apps.QuorateAdminConfig",
     "django.contrib.auth",
@@ -49,7 +49,7 @@ MIDDLEWARE = [
 
 ROOT_URLCONF = "config.urls"
 ASGI_APPLICATION = "config.asgi.application"
-# The compatible API has no trailing slashes and never redirects.
+# The Cobo-compatible API has no trailing slashes and never redirects.
 APPEND_SLASH = False
 
 TEMPLATES = [
@@ -79,16 +79,17 @@ LANGUAGE_CODE = "en"
 USE_TZ = True
 TIME_ZONE = "UTC"
 STATIC_URL = "static/"
-# Files are served from the apps themselves, so a first run needs no collectstatic.
+# Static files are served from the apps' own folders, so that a first run needs no collectstatic.
 WHITENOISE_USE_FINDERS = True
 
-# A body above this answers 400 before it is read whole (config/asgi.py); evidence has two
-# envelopes of at most 2.5 MiB, and base64 makes 4 bytes of 3.
+# A request with a larger body gets a 400 response before the body is read completely. The limit must fit
+# evidence, which contains two envelopes of up to 2.5 MiB each, and Base64 adds a third to that.
 MAX_BODY_BYTES = 8 * 1024 * 1024
+# This lower limit applies to the /v2 API and the wallet API.
 MAX_API_BODY_BYTES = 256 * 1024
 DATA_UPLOAD_MAX_MEMORY_SIZE = MAX_BODY_BYTES
 
-# A first run has no mail server: letters to approvers go to the site's log.
+# A first run has no mail server, so e-mails to approvers are written to the coordinator's log.
 EMAIL_BACKEND = "django.core.mail.backends.console.EmailBackend"
 EMAIL_TIMEOUT = 20
 DEFAULT_FROM_EMAIL = "quorate@localhost"
@@ -101,11 +102,12 @@ CSRF_COOKIE_SAMESITE = "Strict"
 LOGIN_URL = "/account/login"
 LOGIN_REDIRECT_URL = "/account/"
 
-# The host name that passkeys belong to, and the exact origins of the pages on which they may be used.
+# The host name that passkeys are bound to (the WebAuthn relying party id).
 WEBAUTHN_RP_ID = "localhost"
+# The exact origins of the pages on which passkeys may be used.
 WEBAUTHN_ORIGINS = ["http://localhost"]
 
-# Where people log in with their organisation's own provider (OpenID Connect); no ISSUER for nowhere.
+# Single sign-on (SSO) with an OpenID Connect identity provider. An empty ISSUER disables it.
 OIDC = {"ISSUER": "", "CLIENT_ID": "", "CLIENT_SECRET": "", "NAME": ""}
 
 REST_FRAMEWORK: dict[str, Any] = {
@@ -119,26 +121,28 @@ REST_FRAMEWORK: dict[str, Any] = {
     "UNICODE_JSON": True,
 }
 
-# Celery carries row ids only; the database says what is to be done (docs/development.md).
+# Tasks carry only row ids. The database records what has to be done (docs/development.md).
 CELERY_TASK_IGNORE_RESULT = True
 CELERY_TASK_ACKS_LATE = True
 CELERY_TASK_REJECT_ON_WORKER_LOST = True
 CELERY_WORKER_PREFETCH_MULTIPLIER = 1
 CELERY_BROKER_CONNECTION_RETRY_ON_STARTUP = True
-# However long the broker is away; Celery would give up after a hundred tries.
+# Keep reconnecting however long the broker is down. By default Celery gives up after 100 attempts.
 CELERY_BROKER_CONNECTION_MAX_RETRIES = None
 CELERY_TASK_DEFAULT_QUEUE = "coordinator"
-# What shows that workers and beat live. The schedule is code; nothing about it needs a file of its own.
+# These modules write the workers' heartbeats and keep a worker alive when it loses the broker.
 CELERY_IMPORTS = ("runtime.pulse", "runtime.lost_broker")
+# This scheduler writes beat's heartbeat. It needs no state file, because the schedule is defined below.
 CELERY_BEAT_SCHEDULER = "runtime.pulse:Scheduler"
-# Steps are short and wait for the database: threads share its pool, each forked child would connect anew.
+# Tasks are short and mostly wait for the database. Threads share one connection pool, whereas each forked
+# child would open its own connections.
 CELERY_WORKER_POOL = "threads"
 CELERY_WORKER_CONCURRENCY = 4
 CELERY_WORKER_HIJACK_ROOT_LOGGER = False
-# A web process that rings a dead broker gives up soon: the sweeper rings again.
+# A web process gives up quickly if the broker is down, because the sweeper enqueues the task again.
 CELERY_BROKER_CONNECTION_TIMEOUT = 2
 CELERY_TASK_PUBLISH_RETRY = False
-# For the Redis broker: bounded sockets, and a message whose worker was killed comes back after a minute.
+# With Redis as the broker, sockets time out, and the task of a killed worker is redelivered after a minute.
 REDIS_TRANSPORT_OPTIONS = {"socket_connect_timeout": 2, "socket_timeout": 10, "visibility_timeout": 60}
 CELERY_BEAT_SCHEDULE = {
     "sweep": {"task": "tss.tasks.sweep", "schedule": 2.0},
@@ -153,92 +157,112 @@ CELERY_BEAT_SCHEDULE = {
 
 
 def log_format(default: str) -> str:
-    """LOG_FORMAT of the environment: "line" for people, "json" for machines."""
+    """Return LOG_FORMAT from the environment: "line" for plain text, or "json"."""
     return choice("LOG_FORMAT", ("line", "json"), default)
 
 
+# Quorate's own settings. Names that end in _S are in seconds, and names that end in _MS are in milliseconds.
+# In production, an environment variable of the same name overrides each integer.
 QUORATE: dict[str, Any] = {
-    # |clock - nonce| of a signed API request, milliseconds (docs/api.md).
+    # The largest allowed difference between an API request's nonce and the server's clock (docs/api.md).
     "API_CLOCK_SKEW_MS": 120_000,
-    # How many calls a second an API key may make for long, and how many at once; API_RATE 0: any number.
+    # The sustained number of requests per second that one API key may send. 0 means no limit.
     "API_RATE": 50,
+    # The number of requests that one API key may send in a burst.
     "API_BURST": 500,
-    # The same for the pages that one person asks for, or one address before the login.
+    # The sustained number of page requests per second for one user, or for one IP address before login.
     "PAGE_RATE": 10,
+    # The number of page requests that one user or IP address may send in a burst.
     "PAGE_BURST": 100,
-    # Event streams (GET /v2/events/stream) that one API key, and one web process, may have open at once; and
-    # how long one lasts at most, seconds: its reader comes back with Last-Event-ID.
+    # The number of event streams (GET /v2/events/stream) that one API key may have open in a web process.
     "STREAMS_PER_KEY": 4,
+    # The total number of event streams that one web process may have open.
     "STREAMS": 200,
+    # The maximum duration of an event stream. The client then reconnects with Last-Event-ID.
     "STREAM_S": 600,
+    # The interval between heartbeats on an open stream.
     "STREAM_HEARTBEAT_S": 15,
-    # How long an Idempotency-Key stands for the request that it came with, seconds.
+    # How long an Idempotency-Key and its response are stored.
     "IDEMPOTENCY_S": 24 * 3600,
-    # Hard deadline of a ceremony (R15) and how long one round may wait for a participant, seconds.
+    # The hard deadline for a whole ceremony (R15).
     "CEREMONY_DEADLINE_S": 600,
+    # How long one round of a ceremony may wait for a participant.
     "ROUND_TIMEOUT_S": 60,
-    # A claimed job that shows no heartbeat for this long is taken over, seconds.
+    # Another worker takes over a job whose lease has not been renewed for this long.
     "JOB_LEASE_S": 15,
-    # Life of a request in new vaults, milliseconds: nodes let a day pass before they agree to a Recovery
-    # (R17).
+    # How long a TSS request may wait for approvals, as the default for new vaults. It must be well over a
+    # day, because nodes wait for a day before they approve a Recovery (R17).
     "REQUEST_LIFETIME_MS": 3 * 24 * 3600 * 1000,
-    # For the first policy of a new vault: how long a retired share is kept after its successor's certificate
-    # (R26), milliseconds; and how many source holders must approve where the protocol needs fewer (R12).
+    # How long nodes keep a retired share after its successor was certified, as the default for new vaults
+    # (R26).
     "ERASE_GRACE_MS": 24 * 3600 * 1000,
+    # The minimum number of source holders who must approve, even if the protocol needs fewer, as the default
+    # for new vaults (R12).
     "REQUIRED_APPROVALS": 2,
-    # Longest long poll, seconds; and how long after its last call a node still counts as online.
+    # The maximum duration of a long poll.
     "LONG_POLL_S": 25,
+    # A node counts as online for this long after its last request.
     "NODE_ONLINE_S": 60,
-    # A node that proved no backup for so long, seconds, is shown in red.
+    # A node is shown in red if it has not passed a restore test of its backup for this long.
     "DRILL_OVERDUE_S": 90 * 24 * 3600,
-    # Mailbox messages are deleted this long after their ceremony ended, seconds.
+    # The messages of a ceremony are deleted this long after it has ended.
     "MAILBOX_RETENTION_S": 7 * 24 * 3600,
-    # Webhooks: a whole POST, seconds; how many endpoints a worker process serves at once; after how long
-    # without a delivery an endpoint that fails is disabled, seconds; how long events are kept, seconds.
+    # The timeout for one complete webhook POST.
     "WEBHOOK_TIMEOUT_S": 15,
+    # The number of webhook endpoints to which one worker process delivers concurrently.
     "WEBHOOK_COURIERS": 32,
+    # A failing webhook endpoint is disabled after this long without a successful delivery.
     "WEBHOOK_DISABLE_AFTER_S": 3 * 24 * 3600,
+    # How long webhook events are stored.
     "WEBHOOK_RETENTION_S": 30 * 24 * 3600,
-    # Ports of public addresses that webhooks may go to, and networks (CIDR) that are not public and allowed.
+    # The ports on public addresses to which webhooks may be sent.
     "WEBHOOK_PORTS": (443, 8443),
+    # The private networks (CIDR) to which webhooks may be sent. All other private addresses are blocked.
     "WEBHOOK_NETWORKS": (),
-    # Letters to approvers: where their links lead, without a slash at the end; whether any are sent; and how
-    # long before a request's expiry its approvers are reminded, seconds.
+    # The coordinator's base URL for links in e-mails, without a trailing slash.
     "SITE_URL": "http://localhost:8700",
+    # Whether e-mails are sent to approvers.
     "LETTERS": True,
+    # Approvers get a reminder this long before a request expires.
     "REMIND_BEFORE_S": 4 * 3600,
-    # How holders call their node's program; those of a demo have what this machine has.
+    # The command that runs a node, as shown to holders. In the demo it is this machine's own command.
     "SIGNER_COMMAND": product.command("signer"),
-    # Nodes with an older version take part in no new request.
+    # Nodes with an older software version cannot take part in new requests.
     "MIN_SOFTWARE": "0.1.0",
-    # "memory" wakes long polls inside one process, "redis" across processes.
+    # How long polls are woken: "memory" works within one process, and "redis" works across processes.
     "WAKEUPS": "memory",
-    # How long an answer of /readyz stands, seconds; and from when on a due job that nobody works on is late.
+    # How long the result of /readyz is cached.
     "READINESS_S": 1,
+    # /readyz reports jobs as late if a due job has waited this long for a worker.
     "LATE_JOB_S": 60,
-    # What /metrics asks for as a bearer token; without one it answers this machine only.
+    # The bearer token for /metrics. If it is empty, only loopback clients may read the metrics.
     "METRICS_TOKEN": "",
-    # Rooms: how long parties have to join, and how long a full room stands for whoever missed the end,
-    # seconds; how much it takes, bytes; rooms made, and calls of one party in one room, a second.
+    # How long the parties have to join a relay room.
     "ROOM_JOIN_S": 600,
+    # How long a full relay room is kept, so that a party that missed the end can still fetch it.
     "ROOM_KEPT_S": 24 * 3600,
+    # The maximum total size of the messages in one relay room.
     "ROOM_BYTES": 64 * 1024 * 1024,
+    # The number of relay rooms that may be created per second.
     "ROOM_RATE": 50,
+    # The number of requests per second that one party may send to one relay room.
     "ROOM_CALL_RATE": 50,
-    # Nodes of Ethereum and chains like it, by chain id: what JSON-RPC reads and sends through (rpc.chain).
+    # The URLs of RPC providers for EVM chains, by chain id. The JSON-RPC endpoint uses them to read from the
+    # chain and to broadcast transactions (`rpc.chain`).
     "ETHEREUM_NODES": {},
-    # What POST /relay/v1/rooms asks for as a bearer token; without one only the site itself makes rooms.
+    # The bearer token for POST /relay/v1/rooms. If it is empty, only the coordinator itself creates rooms.
     "RELAY_TOKEN": "",
-    # How long a wallet's new share set waits for the call that takes it into use, seconds.
+    # How long a wallet's new share set waits for the request that activates it.
     "WALLET_PENDING_S": 24 * 3600,
-    # How many ceremonies of one user, and of one environment, may be open at once: a signer takes 200.
+    # The number of wallet ceremonies that one user may have open at the same time.
     "WALLET_CEREMONIES": 20,
+    # The number of wallet ceremonies that one environment may have open. A wallet signer accepts up to 200.
     "ENVIRONMENT_CEREMONIES": 100,
-    # Ed25519 seed (32 bytes) of an issuer that signs tokens of wallets' users; embedded sites only.
+    # The Ed25519 seed (32 bytes) of a test issuer of wallet user tokens. Production never sets it.
     "WALLET_TEST_ISSUER_KEY": None,
-    # Ed25519 seed (32 bytes) that signs API responses; every deployment sets it.
+    # The Ed25519 seed (32 bytes) of the key that signs API responses. Every deployment sets it.
     "RESPONSE_SIGNING_KEY": None,
-    # The one that will follow it: while it is set, clients learn it one after the other.
+    # The seed of the next response signing key. While it is set, clients can switch to it one at a time.
     "NEXT_RESPONSE_SIGNING_KEY": None,
 }
 
@@ -259,14 +283,15 @@ LOGGING: dict[str, Any] = {
     },
     "root": {"handlers": ["stderr"], "level": "INFO"},
     "loggers": {
-        # One line a task would bury everything else: the sweeper alone is one every two seconds.
+        # One log line per task would flood the log: the sweeper alone runs every two seconds.
         **{
             name: {"level": "WARNING"}
             for name in ("celery.app.trace", "celery.worker.strategy", "celery.beat")
         },
-        # It names whole addresses, which may hold a password.
+        # At level INFO this library logs complete URLs, which may contain a password.
         "httpx2": {"level": "WARNING"},
-        # The web server configures itself before the site is loaded; its lines shall look like all others.
+        # Uvicorn configures its loggers before Django is loaded. These entries give its lines the common
+        # format.
         "uvicorn": {"handlers": [], "propagate": True},
         "uvicorn.access": {"handlers": [], "propagate": True},
     },

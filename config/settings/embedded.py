@@ -1,6 +1,8 @@
-"""First run: one web process with SQLite, an in-memory broker and the worker in a thread. Loopback only.
+"""Settings for the demo and a first run: one web process with SQLite, an in-memory broker and a worker
+thread.
 
-State lives in the folder QUORATE_STATE (default: product.state_folder()); secrets are made there at first.
+The coordinator accepts only loopback host names. Its data is in the folder QUORATE_STATE (default:
+`product.state_folder()`), where the secrets are generated on the first start.
 """
 
 import os
@@ -19,9 +21,9 @@ STATE_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
 DEBUG = False
 SECRET_KEY = secret_file(STATE_DIR / "secret_key").hex()
 ALLOWED_HOSTS = ["127.0.0.1", "localhost", "[::1]"]
-# The admin of the demo lives on http://localhost:PORT, whatever the port.
+# The demo's admin is served at http://localhost:PORT, on any port.
 CSRF_TRUSTED_ORIGINS = ["http://localhost"]
-# A passkey knows the exact origin, and so the port; the quickstart says which it is.
+# Passkeys need the exact origin, including the port. The quickstart passes the port in QUORATE_PORT.
 WEBAUTHN_ORIGINS = [f"http://localhost:{os.environ.get('QUORATE_PORT', '8700')}"]
 # There is no TLS on loopback.
 SESSION_COOKIE_SECURE = False
@@ -30,7 +32,7 @@ CSRF_COOKIE_SECURE = False
 DATABASES = {"default": sqlite(STATE_DIR / "coordinator.sqlite3", test=STATE_DIR / "test.sqlite3")}
 
 CELERY_BROKER_URL = "memory://"
-# Kombu's memory transport polls; its default interval would cost up to a second a task.
+# Kombu's in-memory transport polls, and its default interval would delay each task by up to a second.
 CELERY_BROKER_TRANSPORT_OPTIONS = {"polling_interval": 0.01}
 
 QUORATE = QUORATE | {

@@ -1,15 +1,26 @@
-"""Postgres, Redis, several web and worker processes, HTTPS in front. Refuses the embedded parts.
+"""Production settings: Postgres, Redis, several web and worker processes, and an HTTPS proxy in front.
 
-Environment: SECRET_KEY, DATABASE_URL, REDIS_URL, ALLOWED_HOSTS (comma separated), RESPONSE_SIGNING_KEY (64
-hex); optional METRICS_TOKEN, RELAY_TOKEN, LOG_FORMAT (json | line),
-WEBHOOK_NETWORKS (CIDR, comma separated: networks that are not public and that webhooks may go to),
-WEBHOOK_PORTS (comma separated), ETHEREUM_NODES (1=https://..., comma separated),
-WEBAUTHN_RP_ID (default: the first name in ALLOWED_HOSTS), WEBAUTHN_ORIGINS
-(comma separated; default: https:// of the ALLOWED_HOSTS at or under it) and the limits of base.py that are
-whole numbers, by their names (CEREMONY_DEADLINE_S, ROUND_TIMEOUT_S, JOB_LEASE_S, ...). Letters to approvers
-are sent where EMAIL_HOST is set; then EMAIL_FROM too, and optionally EMAIL_PORT, EMAIL_HOST_USER,
-EMAIL_HOST_PASSWORD, EMAIL_SECURITY (starttls | tls | none) and SITE_URL (default: https:// and the first
-name in ALLOWED_HOSTS). Each may stand in a file instead, which NAME_FILE names.
+The embedded worker and SQLite are not available. These environment variables are required:
+
+* SECRET_KEY, DATABASE_URL and REDIS_URL.
+* ALLOWED_HOSTS: comma-separated host names.
+* RESPONSE_SIGNING_KEY: 64 hex digits.
+
+These are optional:
+
+* METRICS_TOKEN, RELAY_TOKEN, NEXT_RESPONSE_SIGNING_KEY, MIN_SOFTWARE, and LOG_FORMAT (json or line).
+* WEBHOOK_NETWORKS: comma-separated private networks (CIDR) that webhooks may be sent to.
+* WEBHOOK_PORTS: comma-separated ports that webhooks may be sent to.
+* ETHEREUM_NODES: comma-separated RPC providers, as 1=https://...
+* WEBAUTHN_RP_ID: by default the first host name in ALLOWED_HOSTS.
+* WEBAUTHN_ORIGINS: comma-separated; by default https:// with each allowed host at or under WEBAUTHN_RP_ID.
+* OIDC_ISSUER, OIDC_CLIENT_ID, OIDC_CLIENT_SECRET and OIDC_NAME, for single sign-on.
+* Every integer in the QUORATE dictionary of base.py, by its name (CEREMONY_DEADLINE_S, JOB_LEASE_S, ...).
+* EMAIL_HOST, which enables e-mails to approvers and then requires EMAIL_FROM. Also EMAIL_PORT,
+  EMAIL_HOST_USER, EMAIL_HOST_PASSWORD and EMAIL_SECURITY (starttls, tls or none).
+* SITE_URL, for links in e-mails: by default https:// with the first host name in ALLOWED_HOSTS.
+
+Each variable NAME may instead come from the file that NAME_FILE points to.
 """
 
 import re
@@ -48,9 +59,9 @@ ALLOWED_HOSTS = [host("ALLOWED_HOSTS", word) for word in words("ALLOWED_HOSTS")]
 if not ALLOWED_HOSTS:
     raise BadSetting("ALLOWED_HOSTS or ALLOWED_HOSTS_FILE must name the site's hosts")
 CSRF_TRUSTED_ORIGINS = [f"https://{each}" for each in ALLOWED_HOSTS]
-# What people call the site; an address is for health checks and for nodes inside.
+# This is the host name that users see. IP addresses are for health checks and nodes on the internal network.
 _site_host = next((each for each in ALLOWED_HOSTS if not is_ip(each)), ALLOWED_HOSTS[0])
-# A passkey is bound to this name for ever: choose one that stays.
+# Passkeys are permanently bound to this host name, so choose a name that will not change.
 WEBAUTHN_RP_ID = host("WEBAUTHN_RP_ID", text("WEBAUTHN_RP_ID", _site_host))
 if is_ip(WEBAUTHN_RP_ID) and text("WEBAUTHN_RP_ID"):
     raise BadSetting("WEBAUTHN_RP_ID must be a host name: passkeys do not belong to an IP address")
@@ -79,11 +90,12 @@ CELERY_BROKER_URL = REDIS_URL
 CELERY_BROKER_TRANSPORT_OPTIONS = REDIS_TRANSPORT_OPTIONS
 
 SECURE_PROXY_SSL_HEADER = ("HTTP_X_FORWARDED_PROTO", "https")
-SECURE_SSL_REDIRECT = False  # The compatible API never redirects; the proxy speaks HTTPS only.
+SECURE_SSL_REDIRECT = False  # The API never redirects, and the proxy accepts only HTTPS.
 SECURE_HSTS_SECONDS = 31_536_000
-# W005, W021: what else lives under the operator's domain is not for this site to decide. W008: see above.
+# W005 and W021 (HSTS for subdomains, HSTS preload) affect other services under the operator's domain, so they
+# are the operator's decision. For W008, see SECURE_SSL_REDIRECT above.
 SILENCED_SYSTEM_CHECKS = ["security.W005", "security.W008", "security.W021"]
-# An admin session ends with the working day.
+# A login session lasts for one working day.
 SESSION_COOKIE_AGE = 12 * 3600
 SESSION_COOKIE_SECURE = True
 CSRF_COOKIE_SECURE = True
@@ -105,7 +117,7 @@ if re.search(r"[:/@\s]", EMAIL_HOST) and not is_ip(EMAIL_HOST):
 EMAIL_PORT = port("EMAIL_PORT", 587)
 EMAIL_HOST_USER = text("EMAIL_HOST_USER")
 EMAIL_HOST_PASSWORD = secret("EMAIL_HOST_PASSWORD")
-# Port 465 speaks TLS from the first byte (RFC 8314).
+# Port 465 uses implicit TLS (RFC 8314).
 _email_security = choice(
     "EMAIL_SECURITY", ("starttls", "tls", "none"), "tls" if EMAIL_PORT == _SMTPS_PORT else "starttls"
 )
@@ -125,7 +137,7 @@ _tokens = {name: token(name) for name in ("METRICS_TOKEN", "RELAY_TOKEN")}
 QUORATE = (QUORATE | _limits | _tokens) | {
     **{name: bytes.fromhex(each) or None for name, each in _response_keys.items()},
     "WAKEUPS": "redis",
-    # Other people's machines, which have the package made for them.
+    # Holders run their nodes on their own machines, with the quorate-signer package.
     "SIGNER_COMMAND": "quorate-signer",
     "REDIS_URL": REDIS_URL,
     "WEBHOOK_NETWORKS": networks("WEBHOOK_NETWORKS"),

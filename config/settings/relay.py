@@ -1,9 +1,14 @@
-"""A relay by itself: rooms for signer nodes and wallets, and nothing else of the coordinator (bin/relay).
+"""Settings for a standalone relay (bin/relay), which serves only rooms for signer nodes and wallets.
 
-Environment: RELAY_TOKEN (32 characters or more: who has it makes rooms), ALLOWED_HOSTS (comma separated;
-default: this machine), DATABASE_URL (default: SQLite in the folder RELAY_STATE, which is `relay` in
-product.state_folder() by default), REDIS_URL (needed by more than one process); secrets and addresses may
-stand in files, which NAME_FILE names.
+These environment variables are read:
+
+* RELAY_TOKEN: the bearer token for creating rooms, at least 32 characters.
+* ALLOWED_HOSTS: comma-separated; by default only loopback.
+* DATABASE_URL: by default SQLite in the folder RELAY_STATE, which defaults to "relay" in
+  `product.state_folder()`.
+* REDIS_URL: required with more than one process.
+
+Each secret or URL may instead come from the file that NAME_FILE points to.
 """
 
 import os
@@ -23,7 +28,7 @@ STATE_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
 
 DEBUG = False
 SECRET_KEY = secret_file(STATE_DIR / "secret_key").hex()
-# A relay may answer to any name: it has no pages.
+# Wildcards are allowed here, because a relay serves no web pages.
 ALLOWED_HOSTS = [
     word if word == "*" or word.startswith(".") else host("ALLOWED_HOSTS", word)
     for word in words("ALLOWED_HOSTS") or ("127.0.0.1", "localhost", "[::1]")

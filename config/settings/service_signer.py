@@ -1,9 +1,14 @@
-"""The service signer's variables: a node with its own process, database and key, never the coordinator's.
+"""Settings for the service signer: a node with its own process, database and key.
 
-Environment: SERVICE_SIGNER_DATABASE_URL, SERVICE_SIGNER_STATE (folder, mode 700: policy.toml),
-SERVICE_SIGNER_KEY_FILE (mode 600) or SERVICE_SIGNER_KEY_COMMAND, which comes first; the address may stand in
-a file (NAME_FILE). Set up once with
-`python -m signers --state ... --key-file ... --database ... init --kind service`, then `enrol` and `pin`.
+It shares none of them with the coordinator. These environment variables are read:
+
+* SERVICE_SIGNER_DATABASE_URL, which may instead come from the file that NAME_FILE points to.
+* SERVICE_SIGNER_STATE: the folder (mode 700) that contains policy.toml.
+* SERVICE_SIGNER_KEY_FILE (mode 600), or SERVICE_SIGNER_KEY_COMMAND, which takes precedence.
+
+Set the node up once, and then run its `enrol` and `pin` commands:
+
+    python -m signers --state ... --key-file ... --database ... init --kind service
 """
 
 from config.database import one_session, postgres
@@ -15,7 +20,8 @@ SERVICE_SIGNER_STATE = required("SERVICE_SIGNER_STATE")
 SERVICE_SIGNER_KEY_COMMAND = text("SERVICE_SIGNER_KEY_COMMAND")
 SERVICE_SIGNER_KEY_FILE = "" if SERVICE_SIGNER_KEY_COMMAND else required("SERVICE_SIGNER_KEY_FILE")
 
-# A Celery worker with these settings becomes the node before it looks for a broker; a beat rings for nothing.
+# A Celery worker with these settings turns into the node before it connects to a broker. A beat process with
+# these settings schedules nothing.
 CELERY_IMPORTS = ("quorate.service_signer",)
 CELERY_BROKER_URL = "memory://"
-CELERY_BEAT_SCHEDULER = "celery.beat:Scheduler"  # keeps no file
+CELERY_BEAT_SCHEDULER = "celery.beat:Scheduler"  # this scheduler writes no file

@@ -1,4 +1,4 @@
-"""Tests on real Postgres and Redis, whose addresses `bin/test` puts into the environment."""
+"""Settings for tests on real Postgres and Redis, whose URLs `bin/test` puts into the environment."""
 
 import os
 
@@ -19,7 +19,7 @@ QUORATE = QUORATE | {
     "WALLET_TEST_ISSUER_KEY": bytes(range(1, 33)),
     "WAKEUPS": "redis",
     "RELAY_TOKEN": "tests only",
-    # Tests of the limits set them.
+    # Rate limits are off. The tests of the rate limits set their own values.
     "API_RATE": 0,
     "PAGE_RATE": 0,
     "REDIS_URL": REDIS_URL,

@@ -1,1 +1,1 @@
-"""What the site says of itself, whichever app is asked: its API, health, figures, events, errors."""
+"""Views that belong to no single app: OpenAPI, health checks, metrics, the event stream and error pages."""

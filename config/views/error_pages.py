@@ -1,4 +1,4 @@
-"""Django's own error pages, in the form that the callers of each API know."""
+"""Django's error handlers (400, 403, 404, 500), which respond in the error format of the requested API."""
 
 from collections.abc import Callable
 
@@ -13,11 +13,13 @@ from waas.errors import WalletError, not_found
 Page = Callable[..., HttpResponseBase]
 
 
-def _page(shown: WalletError, otherwise: Page) -> Page:
+def _page(wallet_error: WalletError, fallback: Page) -> Page:
+    """Return a view that responds with `wallet_error` under the wallet API and calls `fallback` elsewhere."""
+
     def page(request: HttpRequest, exception: Exception | None = None) -> HttpResponseBase:
         if request.path.startswith(f"{WALLETS_PREFIX}/"):
-            return error_response(shown, request)
-        return otherwise(request, *([exception] if exception else []))
+            return error_response(wallet_error, request)
+        return fallback(request, *([exception] if exception else []))
 
     return page
 

@@ -1,7 +1,7 @@
-"""GET /v2/events/stream: what happens in an organisation, as server-sent events, while it happens.
+"""GET /v2/events/stream: a live stream of an organisation's events, as server-sent events (SSE).
 
-Each event is signed like an answer (docs/api.md). A stream that waits holds no thread and no connection to
-the database.
+Each event is signed like a response (docs/api.md). A waiting stream holds neither a thread nor a database
+connection.
 """
 
 import asyncio
@@ -37,14 +37,14 @@ _BATCH = 100
 _MAX_TYPES = 20
 _MAX_SEQUENCE = 2**63 - 1
 _TYPE = re.compile(r"[a-z0-9_]+(\.[a-z0-9_]+)*(\.\*)?")
-# A ring that was lost delays an event by this at most; one that waits for another's transaction, which does
-# not ring when it is rolled back, by the shorter one.
+# A lost wake-up delays an event by at most the first interval. The shorter interval applies while an event
+# waits for an earlier transaction, because that transaction sends no wake-up if it is rolled back.
 _RECHECK_S = 2.0
 _RECHECK_SOON_S = 0.1
 
 
 class EventStream(AsyncView):
-    """Events of the caller's organisation from now on, or from the one that it had last."""
+    """The view that streams the events of the client's organisation, from now on or after Last-Event-ID."""
 
     @Operation(
         _SCOPE,
@@ -68,19 +68,23 @@ class EventStream(AsyncView):
         reader = await in_thread(lambda: Reader(request))
         slot = StreamSlot(str(reader.api_key.id))
         response = StreamingHttpResponse(_stream(reader, slot), content_type="text/event-stream")
-        # Also where nobody ever iterates, because the client has gone already.
+        # This frees the slot even if the client has already disconnected and the stream is never iterated.
         weakref.finalize(response, slot.release)
         response["Cache-Control"] = "no-store"
-        # For proxies that would hold events back (nginx).
+        # This header stops proxies such as nginx from buffering the events.
         response["X-Accel-Buffering"] = "no"
         return response
 
 
 class Reader:
-    """One client's place in the outbox. All of it runs in a worker thread."""
+    """One client's position in the event outbox. Its constructor and `read` must run in a worker thread."""
 
     def __init__(self, request: ASGIRequest) -> None:
-        """Raises ServiceError as `authenticate`, 2025, 2026, and 2006 naming the parameter."""
+        """Authenticate the request and find the position at which the stream starts.
+
+        Raises ServiceError like `authenticate`, and also 2025 (scope), 2026 (rate limit) or 2006 (invalid
+        parameter).
+        """
         self._request = request
         self.api_key = authentication.authenticate(request).api_key
         rate_limit.take(self.api_key)
@@ -94,14 +98,14 @@ class Reader:
         self._horizon = feed.Horizon()
         final = self._horizon.advance()
         last = _last_event_id(request)
-        # Whether events for it wait for transactions that still run.
+        # This is true while events for this client wait for earlier transactions that are still running.
         self.held = False
         self._position = self._sent = final if last is None else last
 
     def read(self, *, check: bool) -> list[str] | None:
-        """The next events, as they go out; None once the key may not read them.
+        """Return the next events in SSE format, or None if the API key may no longer read them.
 
-        check: also where there are none.
+        The key is checked whenever there are events. With `check`, it is also checked when there are none.
         """
         batch = feed.read(
             organisation_id=self.organisation_id,
@@ -118,16 +122,18 @@ class Reader:
 
     @property
     def keys(self) -> list[str]:
-        """What rings with the events that it reads."""
-        return [wakeups.events_key(self.organisation_id, each) for each in feed.named(self._types)]
+        """Return the wake-up keys of the event types that this client reads."""
+        return [
+            wakeups.events_key(self.organisation_id, event_type) for event_type in feed.named(self._types)
+        ]
 
     @property
     def behind(self) -> bool:
-        """Whether there is more to read at once."""
+        """Return whether more events can be read without waiting."""
         return self._position < self._horizon.final
 
     def _still_allowed(self) -> bool:
-        """It may have been revoked, or its member's role changed."""
+        """Return whether the API key may still read events. It may have been revoked or lost its scope."""
         try:
             self._check_scope(authentication.renewed(self.api_key, self._request))
         except ServiceError:
@@ -135,9 +141,9 @@ class Reader:
         return True
 
     def _shown(self, event: OutboxEvent) -> str:
-        shown = signed(event, previous=self._sent, client=self.api_key.response_key)
+        message = signed(event, previous=self._sent, client=self.api_key.response_key)
         self._sent = event.sequence
-        return shown
+        return message
 
     @staticmethod
     def _check_scope(api_key: ApiKey) -> None:
@@ -147,36 +153,42 @@ class Reader:
 
 
 async def _stream(reader: Reader, slot: StreamSlot) -> AsyncIterator[str]:
+    """Yield events and heartbeats until the time is up, the key loses access or the process stops."""
     clock = asyncio.get_running_loop().time
     heartbeat_s = settings.QUORATE["STREAM_HEARTBEAT_S"]
     end, heartbeat = clock() + settings.QUORATE["STREAM_S"], clock() + heartbeat_s
     try:
-        # Subscribed before the rows are read, so that no ring falls in between.
+        # Subscribe before reading the outbox, so that no wake-up is lost in between.
         async with (
-            wakeups.subscribe(*reader.keys) as own,
-            wakeups.subscribe(wakeups.events_key(reader.organisation_id)) as anybodys,
+            wakeups.subscribe(*reader.keys) as matching_events,
+            wakeups.subscribe(wakeups.events_key(reader.organisation_id)) as all_events,
         ):
             yield f"retry: {RETRY_S * 1000}\n\n"
             while clock() < end and not stopping.told():
-                beat = clock() >= heartbeat
-                events = await in_thread(lambda check=beat: reader.read(check=check))  # type: ignore[misc]
+                heartbeat_due = clock() >= heartbeat
+                events = await in_thread(lambda check=heartbeat_due: reader.read(check=check))  # type: ignore[misc]
                 if events is None:
                     return
                 for event in events:
                     yield event
-                if beat:
+                if heartbeat_due:
                     yield ": heartbeat\n\n"
                     heartbeat = clock() + heartbeat_s
                 if not reader.behind:
-                    doorbell, seconds = (anybodys, _RECHECK_SOON_S) if reader.held else (own, _RECHECK_S)
-                    await doorbell.wait(max(0.0, min(seconds, heartbeat - clock(), end - clock())))
+                    subscription, seconds = (
+                        (all_events, _RECHECK_SOON_S) if reader.held else (matching_events, _RECHECK_S)
+                    )
+                    await subscription.wait(max(0.0, min(seconds, heartbeat - clock(), end - clock())))
     finally:
         slot.release()
 
 
 def signed(event: OutboxEvent, *, previous: int, client: str) -> str:
-    """The event as it goes out; previous: the number of the one before it here, or where the stream began;
-    client: see key_known_to."""
+    """Return the event as a signed SSE message.
+
+    `previous` is the sequence number of the preceding event in this stream, or the position at which the
+    stream began. `client` is the public key that the client verifies with (see `key_known_to`).
+    """
     body = json.dumps({**event_fields(event), "previous": previous}, separators=(",", ":"))
     timestamp = str(time.time_ns() // 1_000_000)
     signature = sign_answer(key_known_to(client), body.encode(), timestamp)
@@ -187,7 +199,7 @@ def signed(event: OutboxEvent, *, previous: int, client: str) -> str:
 def _types(text: str) -> tuple[str, ...]:
     if not text:
         return ()
-    types = tuple(each.strip() for each in text.split(","))
+    types = tuple(event_type.strip() for event_type in text.split(","))
     if len(types) > _MAX_TYPES or len(text) > 1000 or not all(map(_TYPE.fullmatch, types)):
         raise invalid("types", f"must be at most {_MAX_TYPES} types of events, separated by commas")
     return types
@@ -199,7 +211,7 @@ def _last_event_id(request: ASGIRequest) -> int | None:
         return None
     if not (text.isascii() and text.isdecimal() and len(text) <= 19 and int(text) <= _MAX_SEQUENCE):
         raise invalid(LAST_EVENT_HEADER, "must be the number of an event")
-    # Of another site, or of this one before it was restored: its reader would wait for ever.
+    # This id is from another coordinator, or from before a restore. The client would wait for ever.
     if int(text) > feed.newest_sequence():
         raise invalid(LAST_EVENT_HEADER, "is the number of no event yet")
     return int(text)

@@ -1,4 +1,4 @@
-"""Prometheus metrics, derived from the database at scrape time, so that they are true for all processes."""
+"""Prometheus metrics. They are read from the database at scrape time, so that they cover all processes."""
 
 from collections.abc import Callable, Iterable, Iterator
 from importlib import import_module
@@ -12,7 +12,7 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
 class _Database:
-    """Whatever the apps' `metrics.collect()` yield; an app that has figures has such a module."""
+    """A Prometheus collector that calls `collect()` in the `metrics` module of every app that has one."""
 
     def collect(self) -> Iterator[Metric]:
         for config in apps.get_app_configs():
@@ -23,7 +23,7 @@ class _Database:
 
 
 def exposition() -> bytes:
-    """All metrics now, in Prometheus' text format."""
+    """Return the current values of all metrics in Prometheus' text format."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(_Database())
     return generate_latest(registry)

@@ -1,4 +1,4 @@
-"""What every page may say besides its own data: the commands that its reader has."""
+"""The template context processor for values that depend on the deployment."""
 
 from django.conf import settings
 from django.http import HttpRequest
@@ -7,7 +7,10 @@ import product
 
 
 def commands(_request: HttpRequest) -> dict[str, str]:
-    """signer_command: of holders, on their own machines; manage_command: of this site's operator."""
+    """Return the command names and the identity provider's name that any page may show.
+
+    Holders run `signer_command` on their own machines. The coordinator's operator runs `manage_command`.
+    """
     return {
         "node_page_port": product.NODE_PAGE_PORT,
         "signer_command": settings.QUORATE["SIGNER_COMMAND"],

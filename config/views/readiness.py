@@ -1,4 +1,4 @@
-"""Whether this site can do its work now: what /readyz answers."""
+"""The readiness checks behind /readyz: database, migrations, audit log, jobs, clock, Redis and workers."""
 
 import logging
 import threading
@@ -22,8 +22,12 @@ _LIMITS = "SET LOCAL lock_timeout = 2000; SET LOCAL statement_timeout = 2000"
 
 @dataclass(frozen=True)
 class Readiness:
-    """checks: name -> "ok", "late", "missing", "off" or "failed"; oldest_due_job_s: None where no job waits;
-    last_sweep_s: how long ago the last one ended, None where nobody knows of any."""
+    """The result of the readiness checks.
+
+    `checks` maps the name of each check to "ok", "late", "missing", "off" or "failed". `oldest_due_job_s` is
+    how long the oldest due job has waited, or None if no job is waiting. `last_sweep_s` is the time since the
+    last sweep ended, or None if no sweep is known.
+    """
 
     checks: dict[str, str]
     oldest_due_job_s: float | None
@@ -31,12 +35,12 @@ class Readiness:
 
     @property
     def ready(self) -> bool:
-        """Whether the site itself can do its part; pages and calls go on without workers."""
+        """Return whether the web process can serve pages and API requests, which works without workers."""
         return "failed" not in self.checks.values()
 
     @property
     def does_jobs(self) -> bool:
-        """Whether all is there that a request needs to get done."""
+        """Return whether every check passed, so that TSS requests can be completed."""
         return set(self.checks.values()) == {"ok"}
 
 
@@ -45,7 +49,7 @@ _last: tuple[float, Readiness] | None = None
 
 
 def readiness() -> Readiness:
-    """The state of things, at most READINESS_S old: however often it is asked, it costs the same."""
+    """Return the result of the checks, cached for READINESS_S seconds to limit the load on the database."""
     global _last
     with _lock:
         now = time.monotonic()
@@ -55,7 +59,7 @@ def readiness() -> Readiness:
 
 
 def forget() -> None:
-    """Look again at the next call; for tests, which share a process."""
+    """Clear the cached result. Tests need this because they share a process."""
     global _last
     with _lock:
         _last = None
@@ -64,44 +68,49 @@ def forget() -> None:
 def _look() -> Readiness:
     checks = {"database": _outcome("database", _database)}
     age: float | None = None
-    ahead = 0.0
+    clock_offset_s = 0.0
 
     def read_jobs() -> bool:
-        nonlocal age, ahead
-        age, (_, ahead) = jobs.oldest_due_s(), clock.look()
+        nonlocal age, clock_offset_s
+        age, (_, clock_offset_s) = jobs.oldest_due_s(), clock.look()
         return True
 
     for name, probe in {"migrations": _migrations, "audit": _audit, "jobs": read_jobs}.items():
-        # Each would wait for the same connection.
+        # If the database is down, each of these probes would wait in vain for a connection.
         checks[name] = _outcome(name, _soon(probe)) if checks["database"] == "ok" else "failed"
     if age is not None and age > settings.QUORATE["LATE_JOB_S"]:
         checks["jobs"] = "late"
-    checks["clock"] = "off" if abs(ahead) > clock.TOLERATED_S else "ok"
+    checks["clock"] = "off" if abs(clock_offset_s) > clock.TOLERATED_S else "ok"
     ages: dict[str, float | None] = {}
 
-    def read_signs() -> bool:
+    def read_heartbeats() -> bool:
         ages.update(signs.ages())
         return True
 
-    answers = _outcome("redis", read_signs)
+    redis_status = _outcome("redis", read_heartbeats)
     if settings.QUORATE["WAKEUPS"] == "redis":
-        checks["redis"] = answers
+        checks["redis"] = redis_status
     if ages:
-        checks |= {part: "ok" if lives else "missing" for part, lives in signs.alive(ages).items()}
+        checks |= {
+            component: "ok" if is_alive else "missing" for component, is_alive in signs.alive(ages).items()
+        }
     return Readiness(checks, age, ages.get(signs.SWEEP))
 
 
 def _outcome(name: str, probe: Callable[[], bool]) -> str:
+    """Run `probe` and return "ok" or "failed". A database, Redis or network error counts as a failure."""
     try:
         return "ok" if probe() else "failed"
     except (DatabaseError, redis.RedisError, OSError) as error:
-        # What went wrong may name hosts and users: it goes to the log and not to whoever asks.
+        # The error may contain host and user names, so it is logged but not shown to the client.
         logger.error("not ready, %s: %s: %s", name, type(error).__name__, error)
         return "failed"
 
 
 def _soon(probe: Callable[[], bool]) -> Callable[[], bool]:
-    """The probe, for which a table that somebody has locked is no better than one that is missing."""
+    """Wrap `probe` with short database timeouts, so that a locked table fails the check instead of blocking
+    it.
+    """
 
     def limited() -> bool:
         with transaction.atomic():
@@ -120,11 +129,12 @@ def _database() -> bool:
 
 
 def _migrations() -> bool:
+    """Return whether all migrations have been applied."""
     executor = MigrationExecutor(connection)
     return not executor.migration_plan(executor.loader.graph.leaf_nodes())
 
 
 def _audit() -> bool:
-    """The audit log takes a row, so the database can be written too (T10)."""
+    """Check that the audit log accepts a row, which also shows that the database is writable (T10)."""
     audit.probe()
     return True

@@ -1,4 +1,4 @@
-"""What the site says about itself."""
+"""Views for the health checks (/livez, /readyz), /metrics, the response key and the API docs page."""
 
 import hmac
 from ipaddress import ip_address
@@ -16,40 +16,45 @@ from config.views.readiness import readiness
 
 @require_safe
 def response_key(request: HttpRequest) -> JsonResponse:
-    """The key that signs this site's answers; a claim, to be compared with what the operator told you."""
-    coming = {"next_public_key": next_public_key()} if next_public_key() else {}
-    return JsonResponse({"algorithm": "Ed25519", "public_key": public_key(), **coming})
+    """Return the public key that verifies the coordinator's responses.
+
+    This is only the coordinator's own claim. Clients must compare it with the key that they got from the
+    operator.
+    """
+    next_key = {"next_public_key": next_public_key()} if next_public_key() else {}
+    return JsonResponse({"algorithm": "Ed25519", "public_key": public_key(), **next_key})
 
 
 @require_safe
 @never_cache
 def alive(request: HttpRequest) -> HttpResponse:
-    """200 while the process answers; says nothing about database or workers."""
+    """Respond with 200 while the process is running. The database and the workers are not checked."""
     return HttpResponse("ok\n", content_type="text/plain")
 
 
 @require_safe
 @never_cache
 def ready(request: HttpRequest) -> JsonResponse:
-    """200 when the site can do its work, else 503; which check failed, and not why.
+    """Respond with 200 if the coordinator is ready and 503 if not. The body says which check failed, but not
+    why.
 
-    ?jobs=1 asks for workers and beat as well, without which no request gets done.
+    With ?jobs=1, the workers and beat must be running too. Without them no TSS request is completed.
     """
-    found = readiness()
-    good = found.does_jobs if request.GET.get("jobs") == "1" else found.ready
+    result = readiness()
+    is_ready = result.does_jobs if request.GET.get("jobs") == "1" else result.ready
     body = {
-        "ready": good,
-        "checks": found.checks,
-        "oldest_due_job_s": found.oldest_due_job_s,
-        "last_sweep_s": found.last_sweep_s,
+        "ready": is_ready,
+        "checks": result.checks,
+        "oldest_due_job_s": result.oldest_due_job_s,
+        "last_sweep_s": result.last_sweep_s,
     }
-    return JsonResponse(body, status=200 if good else 503)
+    return JsonResponse(body, status=200 if is_ready else 503)
 
 
 @require_safe
 @never_cache
 def metrics(request: HttpRequest) -> HttpResponse:
-    """Figures for Prometheus, for this machine or for who has the token."""
+    """Serve the Prometheus metrics to clients with METRICS_TOKEN, or on loopback if no token is set."""
     if not _may_read_metrics(request):
         return HttpResponse("metrics are for this machine, or for the bearer of METRICS_TOKEN\n", status=403)
     return HttpResponse(site_metrics.exposition(), content_type=site_metrics.CONTENT_TYPE)
@@ -58,9 +63,9 @@ def metrics(request: HttpRequest) -> HttpResponse:
 def _may_read_metrics(request: HttpRequest) -> bool:
     token = settings.QUORATE["METRICS_TOKEN"]
     if token:
-        given = request.headers.get("Authorization", "")
-        return hmac.compare_digest(given.encode(), f"Bearer {token}".encode())
-    # What a proxy on this machine hands on comes from elsewhere.
+        authorization = request.headers.get("Authorization", "")
+        return hmac.compare_digest(authorization.encode(), f"Bearer {token}".encode())
+    # A request that a local proxy has forwarded arrives from loopback but originates elsewhere.
     if any(name.lower().startswith(("x-forwarded-", "forwarded", "via")) for name in request.headers):
         return False
     try:
@@ -71,7 +76,7 @@ def _may_read_metrics(request: HttpRequest) -> bool:
 
 @require_safe
 def api_page(request: HttpRequest) -> HttpResponse:
-    """The OpenAPI document for people: script and style sheet are our own, nothing comes from elsewhere."""
+    """Serve the page that displays the OpenAPI document. It loads no third-party scripts or styles."""
     response = render(request, "api_docs/page.html")
     response["Content-Security-Policy"] = (
         "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; "
