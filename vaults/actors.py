@@ -1,4 +1,4 @@
-"""Who does something: every service call names its actor, and every audit row records it."""
+"""The actor: the user, API key, node or process that calls a service and is recorded in the audit log."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -10,7 +10,10 @@ from vaults.models import ApiKey, Member, Node, Organisation
 
 @dataclass(frozen=True)
 class Actor:
-    """label, for the audit log: "api_key:<id>", "member:<id>", "node:<id>" or "system:<what>"."""
+    """The identity on whose behalf a service runs.
+
+    `label` names it in the audit log: "api_key:<id>", "member:<id>", "node:<id>" or "system:<name>".
+    """
 
     label: str
     organisation: Organisation | None = None
@@ -36,7 +39,10 @@ class Actor:
     def did(
         self, act: str, subject: str, detail: Mapping[str, object], organisation_id: UUID | str | None = None
     ) -> None:
-        """Write it down in the audit log, last in the caller's transaction (audit.services.record)."""
+        """Record an action of this actor in the audit log.
+
+        Call this last in the transaction (see `audit.services.record`).
+        """
         audit.record(
             actor=self.label,
             act=act,

@@ -1,4 +1,6 @@
-"""Organisations, people, keys, nodes, vaults and groups in the admin; what changes them are services."""
+"""Read-only admin pages for organisations, members, API keys, nodes, vaults and groups. Services make
+changes.
+"""
 
 from django.contrib import admin, messages
 from django.contrib.auth.models import Group as PermissionGroup
@@ -29,8 +31,8 @@ from vaults.models import (
     Vault,
 )
 
-# The framework's own pages would make users and staff behind the services' back; its permission groups mean
-# nothing here.
+# Django's own user pages would create users and staff without the services. Quorate does not use Django's
+# permission groups.
 admin.site.unregister(User)
 admin.site.unregister(PermissionGroup)
 
@@ -72,7 +74,7 @@ class ApiKeyAdmin(ReadOnlyAdmin):
                 self.message_user(request, f"{api_key.name}: {error.message}", messages.ERROR)
 
     def has_revoke_permission(self, request: HttpRequest) -> bool:
-        # Of the keys that the user may see.
+        # A user may revoke the API keys that the user can see.
         return self.has_view_permission(request)
 
 
@@ -94,7 +96,7 @@ class NodeAdmin(ReadOnlyAdmin):
 class EnrolmentCodeAdmin(ReadOnlyAdmin):
     organisation_path = "organisation"
     list_display = ("name", "kind", "organisation", "expires_at", "used_at", "node")
-    # Even the hash of a code is nobody's business.
+    # Even the hash of an enrolment code is not shown.
     exclude = ("code_hash",)
 
 
@@ -142,14 +144,14 @@ class GroupAdmin(ReadOnlyAdmin):
     def shares(self, row: Group) -> str:
         if row.status == GroupStatus.NEW:
             return "None"
-        words = "In use"
+        label = "In use"
         if row.retired_at is not None and row.erasures.exists():
-            words = "Erase approved: see how many nodes have erased"
+            label = "Erase approved: see how many nodes have erased"
         elif row.retired_at is not None and row.status == GroupStatus.VALID:
-            words = "Deleted, but its nodes keep usable shares until an Erase"
+            label = "Deleted, but its nodes keep usable shares until an Erase"
         elif row.retired_at is not None:
-            words = "Retired: see whether its nodes still have shares"
-        return format_html('<a href="{}">{}</a>', reverse("admin:group", args=[row.vault_id, row.pk]), words)
+            label = "Retired: see whether its nodes still have shares"
+        return format_html('<a href="{}">{}</a>', reverse("admin:group", args=[row.vault_id, row.pk]), label)
 
 
 @admin.register(Holder)

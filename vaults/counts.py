@@ -1,4 +1,4 @@
-"""Counter rows behind the totals of lists (docs/api.md): kept in the transaction of each write."""
+"""Counters for the `total_count` of API lists (docs/api.md), updated in the same transaction as the rows."""
 
 from django.db import IntegrityError, transaction
 from django.db.models import F
@@ -14,11 +14,11 @@ def count(scope: str, by: int = 1) -> None:
     try:
         with transaction.atomic():
             RowCount.objects.create(scope=scope, count=by)
-    except IntegrityError:  # made by somebody else in between
+    except IntegrityError:  # another transaction has just created the counter
         rows.update(count=F("count") + by)
 
 
 def total(scope: str) -> int:
-    """How many rows `scope` holds."""
+    """Return the number of rows in the list that `scope` identifies."""
     row = RowCount.objects.filter(scope=scope).first()
     return row.count if row else 0

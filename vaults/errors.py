@@ -1,4 +1,4 @@
-"""Errors that services raise; the API edge turns them into answers (docs/api.md)."""
+"""The errors that services raise, which the API converts to error responses (docs/api.md)."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -9,7 +9,7 @@ from wire.given import MissingField
 
 
 class ErrorCode(IntEnum):
-    """The compatible API's error codes."""
+    """The error codes of the Cobo-compatible API."""
 
     INTERNAL = 2000
     METHOD_UNSUPPORTED = 2002
@@ -46,9 +46,9 @@ STATUS = {
 
 
 class ServiceError(Exception):
-    """A request that cannot be carried out, and changed nothing.
+    """An error that means that the request was not carried out and changed nothing.
 
-    field: path of the input at fault, "" where no single one is.
+    `field` is the path of the invalid input, or "" if no single field is at fault.
     """
 
     def __init__(self, code: ErrorCode, message: str, field: str = "") -> None:
@@ -63,7 +63,9 @@ class ServiceError(Exception):
 
 
 class TooMany(ServiceError):
-    """More calls than the key may make; retry_after: whole seconds, for the header Retry-After."""
+    """The client has exceeded a limit. `retry_after` is the value of the Retry-After header, in whole
+    seconds.
+    """
 
     def __init__(self, message: str, retry_after: int) -> None:
         super().__init__(ErrorCode.TOO_MANY, message)
@@ -71,10 +73,12 @@ class TooMany(ServiceError):
 
 
 def missing(field: str) -> ServiceError:
+    """Return the error for a required field that is missing (2003)."""
     return ServiceError(ErrorCode.MISSING, f"{field} is required", field)
 
 
 def invalid(field: str, message: str) -> ServiceError:
+    """Return the error for a field with an invalid value (2006)."""
     return ServiceError(ErrorCode.INVALID, f"{field}: {message}", field)
 
 
@@ -94,9 +98,10 @@ def not_found(what: str) -> ServiceError:
 
 
 def bad_status(choices: Iterable[str], field: str = "status") -> ServiceError:
-    """A field or filter `status` that no object of this kind can have: a code of its own at the vendor."""
+    """Return the error for an unknown value of a `status` field or filter, for which Cobo uses code 2029."""
     return ServiceError(ErrorCode.WRONG_STATE, f"{field}: must be one of {', '.join(choices)}", field)
 
 
 def wrong_state(message: str, field: str = "") -> ServiceError:
+    """Return the error for an action that the object's current state does not allow (2029)."""
     return ServiceError(ErrorCode.WRONG_STATE, message, field)

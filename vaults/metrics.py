@@ -1,4 +1,4 @@
-"""Figures of the nodes for Prometheus."""
+"""Prometheus metrics about signer nodes."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -12,7 +12,7 @@ from vaults.models import Node
 
 
 def collect() -> Iterator[Metric]:
-    """How many nodes there are, and how many called lately."""
+    """Yield the number of enrolled nodes, by kind and by whether they are online."""
     online = timezone.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
     nodes = GaugeMetricFamily(
         "quorate_nodes", "Enrolled nodes by kind and presence.", labels=["kind", "online"]

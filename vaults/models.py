@@ -1,6 +1,6 @@
-"""Who is who: organisations, people, API keys, signer nodes, vaults and key share holder groups.
+"""Models for organisations, members, API keys, signer nodes, vaults and key share holder groups.
 
-Changed by vaults.services only. Enum values are the compatible API's own words where it has them.
+Only `vaults.services` changes them. Enum values are those of Cobo's API wherever it defines them.
 """
 
 import uuid
@@ -13,11 +13,11 @@ from django.utils import timezone
 
 
 class Organisation(models.Model):
-    """A tenant; nothing of one organisation is visible to another."""
+    """A tenant. No data of one organisation is visible to another."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     name = models.CharField(max_length=100)
-    # Whether the service's own signer may hold shares of this organisation's keys.
+    # This says whether the service signer may hold shares of this organisation's keys.
     service_signer_enabled = models.BooleanField(default=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
@@ -33,7 +33,7 @@ class Role(models.TextChoices):
 
 
 class Member(models.Model):
-    """A person in an organisation."""
+    """A user's membership and role in an organisation."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="members")
@@ -57,7 +57,9 @@ class KeyCurve(models.TextChoices):
 
 
 class ApiKey(models.Model):
-    """A public key that may sign API requests; it belongs to a member, or to a robot when member is null."""
+    """A public key that may sign API requests. It belongs to a member, or to a service account if that is
+    null.
+    """
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="api_keys")
@@ -68,12 +70,13 @@ class ApiKey(models.Model):
     curve = models.CharField(max_length=9, choices=KeyCurve.choices)
     public_key = models.CharField(
         max_length=66, unique=True
-    )  # lower-case hex: 64 digits Ed25519, 66 SECP256K1
+    )  # lower-case hex: 64 digits for Ed25519, 66 for SECP256K1
     scopes = models.JSONField(default=list)
-    valid_ips = models.JSONField(default=list)  # addresses and CIDR ranges; empty: any
+    valid_ips = models.JSONField(default=list)  # IP addresses and CIDR ranges; an empty list allows all
     expires_at = models.DateTimeField(null=True, blank=True)
     revoked_at = models.DateTimeField(null=True, blank=True)
-    # Public key, hex, with which the client said that it verifies answers; "" while it follows the site's.
+    # This is the public key, in hex, with which the client verifies responses during a key rotation. If it is
+    # empty, the client uses the coordinator's current key.
     response_key = models.CharField(max_length=64, blank=True, default="")
     created_at = models.DateTimeField(default=timezone.now, editable=False)
     updated_at = models.DateTimeField(default=timezone.now)
@@ -83,10 +86,10 @@ class ApiKey(models.Model):
 
 
 class SignedRequest(models.Model):
-    """A signed API request that was executed, with the answer that it got; a repeat gets the same answer.
+    """An executed API request and its stored response, which a replay of the request gets again.
 
-    once_key: hash of the signature, or of the Idempotency-Key where the caller gave one; fingerprint: of what
-    was asked under an Idempotency-Key, so that the key cannot stand for something else.
+    `once_key` is the hash of the signature or of the Idempotency-Key. For an Idempotency-Key, `fingerprint`
+    is a hash of the request, so that the key cannot be reused for a different request.
     """
 
     api_key = models.ForeignKey(ApiKey, on_delete=models.CASCADE, related_name="+")
@@ -112,10 +115,10 @@ class NodeKind(models.TextChoices):
 
 
 class Node(models.Model):
-    """A signer node: its public identity as the holder card states it (R4, R7)."""
+    """A signer node, with the public identity from its holder card (R4, R7)."""
 
     tss_node_id = models.CharField(primary_key=True, max_length=64)
-    # Null for the service signer, which every organisation that enables it may name.
+    # This is null for the service signer, which every organisation that enables it may use.
     organisation = models.ForeignKey(
         Organisation, null=True, blank=True, on_delete=models.PROTECT, related_name="nodes"
     )
@@ -124,7 +127,7 @@ class Node(models.Model):
     name = models.CharField(max_length=100)
     signing_key = models.CharField(max_length=64, unique=True)
     holder_card = models.JSONField()
-    # The card's own version (R7); a new card takes the place of the one before by compare-and-swap on it.
+    # This is the version in the card (R7). A newer card replaces the stored card by compare-and-swap on it.
     card_version = models.PositiveBigIntegerField(default=1)
     software = models.CharField(max_length=32, blank=True)
     enrolled_at = models.DateTimeField(default=timezone.now, editable=False)
@@ -135,7 +138,7 @@ class Node(models.Model):
 
 
 class EnrolmentCode(models.Model):
-    """A one-time code with which a node joins; only its hash is kept."""
+    """A single-use code with which a node enrols. Only its hash is stored."""
 
     organisation = models.ForeignKey(
         Organisation, null=True, blank=True, on_delete=models.PROTECT, related_name="+"
@@ -153,7 +156,7 @@ class EnrolmentCode(models.Model):
 
 
 class Project(models.Model):
-    """A project of user-controlled wallets; stored and listed for the compatible API."""
+    """A project of user-controlled wallets. It is stored and listed for compatibility with Cobo's API."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="projects")
@@ -182,7 +185,7 @@ class VaultType(models.TextChoices):
 
 
 class Vault(models.Model):
-    """One root key per curve, and the groups that hold shares of it."""
+    """A vault: one root key per curve, and the groups that hold shares of those keys."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     organisation = models.ForeignKey(Organisation, on_delete=models.PROTECT, related_name="vaults")
@@ -213,12 +216,15 @@ class Curve(models.TextChoices):
 
 
 class RootKey(models.Model):
-    """A vault's root extended public key for one curve; a claim only, nodes print their own (R3)."""
+    """A vault's root extended public key for one curve.
+
+    It is only the coordinator's claim. The nodes print their own copy for comparison (R3).
+    """
 
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="root_keys")
     curve = models.CharField(max_length=9, choices=Curve.choices)
     root_extended_public_key = models.CharField(max_length=120)
-    # When somebody was first given the whole private key; never cleared (R19).
+    # This is when the complete private key was first exported. It is never cleared (R19).
     exported_at = models.DateTimeField(null=True, blank=True)
 
     class Meta:
@@ -243,7 +249,7 @@ class GroupStatus(models.TextChoices):
 
 
 class Group(models.Model):
-    """A key share holder group: t of n holders, and the manifest that they pin (R7)."""
+    """A key share holder group: n holders with the threshold t, and the manifest that they pin (R7)."""
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="groups")
@@ -254,16 +260,17 @@ class Group(models.Model):
     epoch = models.PositiveIntegerField(default=1)
     manifest = models.TextField()  # canonical JSON of wire.manifest.Manifest
     manifest_hash = models.CharField(max_length=64)
-    # Set when the group was deleted or another took its place: a label only (R16), lists leave it out.
+    # This is set when the group is deleted or superseded. It hides the group from lists but erases no share
+    # (R16).
     retired_at = models.DateTimeField(null=True, blank=True)
-    # A Refresh is asked for when so much time has passed since the last one; null: only after an Import.
+    # A Refresh is requested this long after the previous one. If null, only an Import triggers a Refresh.
     refresh_every = models.DurationField(null=True, blank=True)
     next_refresh_at = models.DateTimeField(null=True, blank=True)
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     class Meta:
         constraints: ClassVar = [
-            # t = 1 would be no threshold key at all (docs/api.md).
+            # With t = 1, each holder would have the complete key (docs/api.md).
             models.CheckConstraint(
                 condition=Q(threshold__gte=2, threshold__lte=F("participants")), name="group_threshold"
             ),
@@ -297,15 +304,15 @@ class HolderStatus(models.TextChoices):
 
 
 class Holder(models.Model):
-    """A member of a group: one node at one index."""
+    """A node's membership in a group, at one share index."""
 
     group = models.ForeignKey(Group, on_delete=models.CASCADE, related_name="holders")
-    index = models.PositiveSmallIntegerField()  # 1..n, from the manifest
+    index = models.PositiveSmallIntegerField()  # from 1 to n, as in the manifest
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="holders")
     name = models.CharField(max_length=100)
     signer = models.BooleanField(default=False)
     status = models.CharField(max_length=8, choices=HolderStatus.choices, default=HolderStatus.VALID)
-    # The node that a Recovery or change of members shall give this holder's place to (status Changed).
+    # This node replaces the holder in the next Recovery or change of members. The status is then Changed.
     replacement = models.ForeignKey(
         Node, null=True, blank=True, on_delete=models.PROTECT, related_name="replaces"
     )
@@ -327,7 +334,7 @@ class Holder(models.Model):
 
 
 class KeyShareGroup(models.Model):
-    """The compatible API's name for a group's shares on one curve."""
+    """The id under which the Cobo-compatible API shows a group's shares on one curve."""
 
     id = models.CharField(primary_key=True, max_length=20)
     group = models.ForeignKey(Group, on_delete=models.CASCADE, related_name="key_share_groups")
@@ -344,7 +351,7 @@ class KeyShareGroup(models.Model):
 
 
 class RowCount(models.Model):
-    """How many rows a list holds, kept in the transaction of each write: a total never counts a table."""
+    """The number of rows in an API list, updated with each write so that a total never needs a table scan."""
 
     scope = models.CharField(primary_key=True, max_length=120)
     count = models.PositiveIntegerField(default=0)

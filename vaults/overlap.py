@@ -1,11 +1,14 @@
-"""A Recovery group of nearly the Main group's members is lost with it, or robs it (R29)."""
+"""The warning about a Recovery group that has almost the same holders as the Main group (R29).
+
+Such a Recovery group would be lost or compromised together with the Main group.
+"""
 
 from vaults.models import Group, GroupStatus, GroupType
 from wire.manifest import Manifest
 
 
 def overlap(recovery: Manifest, main: Manifest) -> str:
-    """What is wrong with these two groups, "" where nothing is."""
+    """Return a warning if at most one Recovery holder is outside the Main group, and otherwise ""."""
     others = len(set(recovery.node_ids) - set(main.node_ids))
     if others > 1:
         return ""
@@ -16,7 +19,9 @@ def overlap(recovery: Manifest, main: Manifest) -> str:
 
 
 def overlap_of(group: Group) -> str:
-    """The same of any group and the vault's active Main group."""
+    """Return the warning if `group` is a Recovery group that overlaps the active Main group, and otherwise
+    "".
+    """
     active = Group.objects.filter(
         vault=group.vault_id, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at=None
     )

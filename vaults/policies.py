@@ -1,4 +1,4 @@
-"""A vault's policy as people set it: the first one, and one that takes its place (R12)."""
+"""Vault policies: the default policy of a new vault, and applying changes to a policy (R12)."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -12,12 +12,13 @@ from wire.fields import WireError
 from wire.intent import ERASE, EXPORT, IMPORT, TYPES
 from wire.policy import VaultPolicy
 
-# Approvers decide; who decides should not be the one who asks (R14). Auditors only read.
+# Approvers cannot create requests, because the requester should not also approve (R14). Auditors only read.
 _FIRST_CREATORS = ("admin", "operator", "robot")
-# Nobody may ask for these until the vault's people have said so. Nodes before 0.3.0 cannot read a policy
-# that names Erase.
+# Nobody may create these request types until a policy change enables them. Nodes older than 0.3.0 cannot
+# parse a policy that mentions Erase.
 _OFF = (IMPORT, EXPORT, ERASE)
-# What people may change; the rest of the document says whose it is and what came before it.
+# Users may change these fields. The other fields identify the vault and the previous policy. `book` is the
+# address book.
 RULES = (
     "creators",
     "request_lifetime",
@@ -32,7 +33,7 @@ _SPANS = ("request_lifetime", "erase_grace")
 
 
 def first(vault_id: str) -> VaultPolicy:
-    """The policy that a new vault starts with, from the settings."""
+    """Return the policy of a new vault, with defaults from the settings."""
     return VaultPolicy(
         vault_id=vault_id,
         creators=dict.fromkeys((type for type in TYPES if type not in _OFF), _FIRST_CREATORS),
@@ -44,19 +45,21 @@ def first(vault_id: str) -> VaultPolicy:
 
 
 def current(vault: Vault) -> VaultPolicy:
-    """The policy that governs the vault now."""
+    """Return the vault's current policy."""
     return VaultPolicy.parse(vault.policy.encode())
 
 
 def amended(
     policy: VaultPolicy, changes: Mapping[str, Any], *, predecessor: bytes, path: str = "policy"
 ) -> VaultPolicy:
-    """The policy with the rules changed that `changes` names; null leaves a rule as it is, and so does a list
-    of the book that is not there.
+    """Return a copy of `policy` with `changes` applied.
 
-    predecessor: hash of the policy that it would replace, empty for a first one; path: where the caller gave
-    the changes, "" for the whole body. Raises ServiceError 2006 naming the field, also for one that is no
-    rule: a misspelt rule must not pass for one that was set.
+    A null leaves a rule unchanged, and so does an omitted list of the address book. `predecessor` is the hash
+    of the policy to be replaced, or empty for a first policy. `path` is the location of the changes in the
+    request body, or "" for the whole body.
+
+    Raises ServiceError 2006 with the invalid field. Unknown fields are errors too, so that a misspelled rule
+    is not silently ignored.
     """
 
     def at(field: str) -> str:
@@ -64,22 +67,23 @@ def amended(
 
     if unknown := sorted(set(changes) - set(RULES)):
         raise invalid(at(unknown[0]), f"is none of {', '.join(RULES)}")
-    named = {name: changes[name] for name in RULES if changes.get(name) is not None}
+    updates = {name: changes[name] for name in RULES if changes.get(name) is not None}
     for name in _SPANS:
-        # Whole hours in seconds are hardly ever whole minutes in milliseconds.
-        if isinstance(value := named.get(name), int) and value % 3600 == 0 and value % 60_000:
+        # This detects a value in seconds: whole hours in seconds are rarely also whole minutes in
+        # milliseconds.
+        if isinstance(value := updates.get(name), int) and value % 3600 == 0 and value % 60_000:
             raise invalid(at(name), f"must be in milliseconds: {value} seems to be in seconds")
-    if isinstance(book := named.get("book"), Mapping):
-        named["book"] = policy.book.to_json() | {
-            name: each for name, each in book.items() if each is not None
+    if isinstance(book := updates.get("book"), Mapping):
+        updates["book"] = policy.book.to_json() | {
+            name: entries for name, entries in book.items() if entries is not None
         }
-    document = policy.to_json() | named | {"predecessor": predecessor.hex()}
-    # What is hashed has no empty ones.
+    document = policy.to_json() | updates | {"predecessor": predecessor.hex()}
+    # The canonical form, which is hashed, omits an empty address book and empty spending limits.
     if document.get("book") == EMPTY.to_json():
         del document["book"]
     if document.get("spending") == []:
         del document["spending"]
-    if EXPORT not in document["creators"] and "export_approvals" not in named:
+    if EXPORT not in document["creators"] and "export_approvals" not in updates:
         document.pop("export_approvals", None)
     try:
         changed = VaultPolicy.from_json(document, "policy")

@@ -42,7 +42,7 @@ def vault(row: Vault) -> responses.Vault:
     }
 
 
-def addresses(row: Vault, wanted: Wanted) -> responses.AddressList:
+def addresses(row: Vault, query: Wanted) -> responses.AddressList:
     """Derive the vault's addresses. Like its root keys, they are only the coordinator's claim (R3).
 
     Raises WireError.
@@ -50,7 +50,7 @@ def addresses(row: Vault, wanted: Wanted) -> responses.AddressList:
     keys = row.root_keys.all()
     roots = [ExtendedPublicKey.parse(key.root_extended_public_key, key.curve.lower()) for key in keys]
     # Nodes print the same list, so `wire` builds it, and `wire` cannot import the response type.
-    return cast(responses.AddressList, address_list(roots, wanted))
+    return cast(responses.AddressList, address_list(roots, query))
 
 
 def exported_at(row: Vault) -> datetime | None:

@@ -1,4 +1,4 @@
-"""What an API key may do: the vendor's scope names, and what each role of a member adds up to."""
+"""The scopes of API keys, which use Cobo's names, and the scopes that each member role allows."""
 
 from vaults.models import ApiKey, Role
 
@@ -22,25 +22,28 @@ ALL_SCOPES = (
 )
 READ_SCOPES = tuple(scope for scope in ALL_SCOPES if scope.endswith(".read"))
 
-# Whose passkeys vote for the holders that they own.
+# Members with these roles may vote with a passkey for the holders that they own.
 VOTING_ROLES = (Role.ADMIN, Role.OPERATOR, Role.APPROVER)
 
 _OF_ROLE: dict[str, tuple[str, ...]] = {
     Role.ADMIN: ALL_SCOPES,
     Role.OPERATOR: ALL_SCOPES,
-    # Approvers act through their nodes and passkeys, not through the API.
+    # Approvers vote with their nodes and passkeys, not through the API.
     Role.APPROVER: READ_SCOPES,
     Role.AUDITOR: READ_SCOPES,
 }
 
 
 def allowed(api_key: ApiKey, scope: str) -> bool:
-    """Whether the key has `scope`, and so has the role that its member holds now; a robot has no role."""
+    """Return whether the API key has `scope` and its member's current role allows it.
+
+    The key of a service account has no member, so only its own scopes count.
+    """
     if scope not in api_key.scopes:
         return False
     return api_key.member is None or role_allows(api_key.member.role, scope)
 
 
 def role_allows(role: str, scope: str) -> bool:
-    """Whether a member with this role may do what the scope is for, by an API key or on a page."""
+    """Return whether a member with `role` may use `scope`, through an API key or in the dashboard."""
     return scope in _OF_ROLE[role]

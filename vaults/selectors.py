@@ -1,7 +1,7 @@
-"""Reads of projects, vaults, groups and holders.
+"""Read-only queries for projects, vaults, groups and holders.
 
-Everything is seen through an organisation: another tenant's object does not exist, and finding that out costs
-the same query as finding nothing.
+Lookups are scoped to an organisation. An object of another tenant is treated as missing, and looking it up
+costs the same query as looking up an id that does not exist.
 """
 
 import uuid
@@ -20,7 +20,7 @@ _VAULT = CompiledQuery(lambda organisation, vault: Vault.objects.filter(organisa
 
 
 def parse_id(text: str) -> uuid.UUID | None:
-    """A UUID in the one form in which ids are given out, else None."""
+    """Parse a UUID in its canonical form with dashes. Return None for any other text."""
     try:
         value = uuid.UUID(text)
     except ValueError:
@@ -38,7 +38,7 @@ def projects(*, organisation: Organisation) -> "QuerySet[Project]":
 
 
 def get_project(*, organisation: Organisation, project_id: str) -> Project:
-    """Raises ServiceError 2028."""
+    """Return the organisation's project with this id. Raises ServiceError 2028 if there is none."""
     project = _by_id(projects(organisation=organisation), project_id)
     if project is None:
         raise not_found("project")
@@ -48,7 +48,7 @@ def get_project(*, organisation: Organisation, project_id: str) -> Project:
 def vaults(
     *, organisation: Organisation, types: Collection[str] = (), project: Project | None = None
 ) -> "QuerySet[Vault]":
-    """Of these types, of all where none is named."""
+    """Return the organisation's vaults, optionally filtered by `types` and `project`."""
     rows = Vault.objects.filter(organisation=organisation).prefetch_related("root_keys")
     if types:
         rows = rows.filter(type__in=types)
@@ -62,7 +62,7 @@ def vault_queries(organisation: Organisation, vault_id: str) -> list[BoundQuery]
 
 
 def get_vault(*, organisation: Organisation, vault_id: str) -> Vault:
-    """Raises ServiceError 2028."""
+    """Return the organisation's vault with this id. Raises ServiceError 2028 if there is none."""
     key = parse_id(vault_id)
     vault = next(iter(_VAULT(organisation=organisation.pk, vault=key)), None) if key else None
     if vault is None:
@@ -72,20 +72,20 @@ def get_vault(*, organisation: Organisation, vault_id: str) -> Vault:
 
 
 def groups(*, vault: Vault, types: Collection[str] = ()) -> "QuerySet[Group]":
-    """Groups that are neither deleted nor superseded; of these types, of all where none is named."""
+    """Return the vault's groups that are neither deleted nor superseded, optionally filtered by `types`."""
     rows = _groups(vault).filter(retired_at=None)
     return rows.filter(type__in=types) if types else rows
 
 
 def groups_in_use() -> "QuerySet[Group]":
-    """All groups that hold shares, whosever they are: for figures, and for pages that look at who asks."""
+    """Return the active groups of all organisations, for metrics and pages that check access."""
     return Group.objects.filter(status=GroupStatus.VALID, retired_at=None)
 
 
 def get_group(*, vault: Vault, group_id: str) -> Group:
-    """A group that was not deleted; an old Main group whose place another took is found, status Unavailable.
+    """Return the vault's group with this id. Raises ServiceError 2028 if it is missing or deleted.
 
-    Raises ServiceError 2028.
+    A superseded Main group is still returned, with the status Unavailable.
     """
     group = _by_id(known_groups(vault), group_id)
     if group is None:
@@ -94,7 +94,7 @@ def get_group(*, vault: Vault, group_id: str) -> Group:
 
 
 def known_groups(vault: Vault) -> "QuerySet[Group]":
-    """The groups that can be asked for by id."""
+    """Return the vault's groups that can be fetched by id, which includes superseded Main groups."""
     return _groups(vault).filter(Q(retired_at=None) | Q(status=GroupStatus.UNAVAILABLE))
 
 
@@ -105,7 +105,7 @@ def _groups(vault: Vault) -> "QuerySet[Group]":
 
 
 def get_member(*, group: Group, tss_node_id: str) -> Holder:
-    """A holder of the group. Raises ServiceError 2028."""
+    """Return the node's holder row in `group`. Raises ServiceError 2028 if there is none."""
     holder = Holder.objects.filter(group=group, node=tss_node_id).first()
     if holder is None:
         raise not_found("key share holder")
@@ -113,38 +113,41 @@ def get_member(*, group: Group, tss_node_id: str) -> Holder:
 
 
 def holders(*, vault: Vault, groups: list[Group] | None = None) -> "QuerySet[Holder]":
-    """Members of the vault's groups, or of those given, in the order in which they were named."""
+    """Return the holders of the vault's groups that are not retired, optionally only those of `groups`."""
     rows = Holder.objects.filter(group__vault=vault, group__retired_at=None).select_related("node")
     return rows if groups is None else rows.filter(group__in=groups)
 
 
 def memberships_elsewhere(*, organisation: Organisation, tss_node_id: str, group: Group) -> list[Holder]:
-    """In which groups but this one the node has shares (R28); deleting a group erased none."""
+    """Return the node's holder rows in the organisation's other groups that have shares (R28).
+
+    Deleted groups are included, because deleting a group erases no share.
+    """
     rows = Holder.objects.filter(node=tss_node_id, group__vault__organisation=organisation)
     elsewhere = rows.exclude(group=group).exclude(group__status=GroupStatus.NEW)
     return list(elsewhere.select_related("group__vault").order_by("id"))
 
 
 def get_holder(*, vault: Vault, tss_node_id: str) -> Holder:
-    """A node's membership in the vault: one that is to be given away, else the newest.
+    """Return the node's holder row in the vault: one that is marked for replacement, or else the newest.
 
-    Raises ServiceError 2028.
+    Raises ServiceError 2028 if there is none.
     """
     rows = holders(vault=vault).filter(node=tss_node_id)
-    holder = rows.order_by("status", "-id").first()  # Changed comes before Valid
+    holder = rows.order_by("status", "-id").first()  # "Changed" sorts before "Valid"
     if holder is None:
         raise not_found("key share holder")
     return holder
 
 
 def service_nodes(*, organisation: Organisation) -> "QuerySet[Node]":
-    """The service's own signers that the organisation may name, oldest first."""
+    """Return the service signers that the organisation may add to a group, oldest first."""
     rows = Node.objects.filter(kind=NodeKind.SERVICE).order_by("enrolled_at", "tss_node_id")
     return rows if organisation.service_signer_enabled else rows.none()
 
 
 def peers(*, node: Node) -> "QuerySet[Node]":
-    """The other nodes that may be in a group with this one, newest first."""
+    """Return the other nodes that may be in a group with `node`, newest first."""
     others = Node.objects.exclude(pk=node.pk).order_by("-enrolled_at", "tss_node_id")
     if node.organisation is None:
         return others
@@ -153,7 +156,7 @@ def peers(*, node: Node) -> "QuerySet[Node]":
     )
 
 
-# Counter scopes (vaults.counts): one for every list that shows a total.
+# These functions return the counter keys for `vaults.counts`. Each list that shows a total has one.
 
 
 def projects_scope(organisation_id: uuid.UUID) -> str:
@@ -173,7 +176,10 @@ def holders_scope(vault_id: uuid.UUID) -> str:
 
 
 def number_of_holders(*, vault: Vault, groups: list[Group] | None = None) -> int:
-    """How many holders `holders` gives; a request names few groups, so these are added up."""
+    """Return the number of rows that `holders` returns for the same arguments.
+
+    A filter lists only a few groups, so their sizes are added up instead of using a counter.
+    """
     if groups is None:
         return counts.total(holders_scope(vault.id))
     ids = [group.id for group in groups]

@@ -1,4 +1,4 @@
-"""What a name may look like: people compare names by eye, and Postgres stores no NUL."""
+"""Validation of names and free text. Users compare names visually, and Postgres cannot store NUL."""
 
 import re
 import unicodedata
@@ -11,9 +11,10 @@ _SPACES = re.compile(r"[ \u00a0\u1680\u2000-\u200a\u202f\u205f\u3000]+")
 
 
 def read_name(value: str, *, field: str, max_length: int) -> str:
-    """The name as it is kept (`same_name`).
+    """Validate a name and return its normalized form (see `same_name`).
 
-    Raises ServiceError unless it is 1 to max_length visible characters without space around them.
+    Raises ServiceError unless the name has 1 to `max_length` visible characters and no leading or trailing
+    space.
     """
     if not value:
         raise missing(field)
@@ -28,14 +29,15 @@ def read_name(value: str, *, field: str, max_length: int) -> str:
 
 
 def same_name(value: str) -> str:
-    """The form in which `read_name` keeps a name, to find it by: accents composed, plain single spaces."""
+    """Return a name in the form that is stored and searched: Unicode NFC, with single ASCII spaces."""
     return _SPACES.sub(" ", unicodedata.normalize("NFC", value))
 
 
 def check_text(value: str, *, field: str, max_length: int) -> str:
-    """The text itself if it is at most max_length characters and has no controls but new lines and tabs.
+    """Validate free text and return it unchanged.
 
-    Raises ServiceError.
+    Raises ServiceError if it is longer than `max_length` or has control characters other than line breaks and
+    tabs.
     """
     if len(value) > max_length:
         raise invalid(field, f"must have at most {max_length} characters")
@@ -45,13 +47,15 @@ def check_text(value: str, *, field: str, max_length: int) -> str:
 
 
 def read_list(text: str) -> list[str]:
-    """What stands between commas, without spaces around it and empty places."""
-    return [entry for each in text.split(",") if (entry := each.strip())]
+    """Split `text` at commas, strip each item and drop the empty items."""
+    return [entry for item in text.split(",") if (entry := item.strip())]
 
 
 def _invisible(before: str, character: str) -> bool:
-    # Cc: controls; Cf: bidirectional overrides and zero-width characters; Zl, Zp: line separators.
+    """Return whether `character` is invisible when it follows the character `before`."""
+    # Cc are control characters, Cf are bidirectional overrides and zero-width characters, Cs are surrogates,
+    # and Zl and Zp are line and paragraph separators.
     if unicodedata.category(character) in ("Cc", "Cf", "Cs", "Zl", "Zp") or is_blank(character):
         return True
-    # Behind a symbol it makes an emoji of it.
+    # A variation selector is allowed after a symbol, which it turns into an emoji.
     return "\ufe00" <= character <= "\ufe0f" and not unicodedata.category(before).startswith("S")

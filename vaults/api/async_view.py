@@ -1,4 +1,4 @@
-"""Async views under /v2, which DRF does not serve: the same errors, and no thread while they wait."""
+"""The base class for async views under /v2, which DRF does not support. Waiting holds no thread."""
 
 from typing import Any
 
@@ -13,20 +13,20 @@ from vaults.api.errors import error_response
 from vaults.api.operations import OperationsMixin
 
 
-@method_decorator(csrf_exempt, name="dispatch")  # no cookie counts here, and errors are JSON
+@method_decorator(csrf_exempt, name="dispatch")  # the API uses no cookies, and its errors must be JSON
 class AsyncView(OperationsMixin, View):
-    """A path that answers GET; `public`: it needs no key."""
+    """An async GET endpoint with the same error format as DRF views. If `public`, it needs no API key."""
 
     public = False
 
-    async def dispatch(  # type: ignore[override] # Django's own is async as well where `get` is
+    async def dispatch(  # type: ignore[override]  # Django's version is also async if `get` is
         self, request: ASGIRequest, *args: Any, **ids: str
     ) -> HttpResponseBase:
         try:
             if request.method != "GET":
                 raise MethodNotAllowed(request.method or "")
             return await self.get(request, **ids)
-        except Exception as error:  # noqa: BLE001 - as DRF's views do, also for what nobody foresaw
+        except Exception as error:  # noqa: BLE001 - like DRF, turn any exception into a response
             return error_response(error, request, allowed=["GET"])
 
     async def get(self, request: ASGIRequest, **ids: str) -> HttpResponseBase:

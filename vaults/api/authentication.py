@@ -1,7 +1,8 @@
-"""Who calls: API keys that sign every request.
+"""Authentication of /v2 requests, each of which is signed with an API key.
 
-The same work is done for every well-formed call, whether the key is known or not: the signature is checked
-against the key that the caller names, the key is looked up, and only then the call is answered.
+Every well-formed request causes the same work, whether or not its key is registered: the signature is
+verified against the public key in the header, then the key is looked up, and only then is the request
+accepted or rejected.
 """
 
 import ipaddress
@@ -41,9 +42,10 @@ _KNOWN = CompiledQuery(
 
 @dataclass(frozen=True)
 class Credential:
-    """The key that signed the call, and a name for its one signature: equal for every exact repeat.
+    """The proof of an authenticated request: its API key and its signature.
 
-    call: the signed bytes and the signature, which nodes verify again (R35).
+    `signature_hash` identifies the request and is the same for every exact replay. `call` holds the signed
+    bytes and the signature, which the nodes verify again (R35).
     """
 
     api_key: ApiKey
@@ -52,7 +54,7 @@ class Credential:
 
 
 class SignedRequestAuthentication(BaseAuthentication):
-    """DRF's seam: request.user is the Actor, request.auth the Credential."""
+    """DRF authentication that sets `request.user` to the actor and `request.auth` to the credential."""
 
     def authenticate(self, request: Request) -> tuple[Actor, Credential]:
         credential = authenticate(asgi_request(request))
@@ -63,9 +65,9 @@ class SignedRequestAuthentication(BaseAuthentication):
 
 
 def authenticate(request: ASGIRequest) -> Credential:
-    """The caller's credential; also for async views, which DRF does not serve.
+    """Verify the request's signature and API key, and return its credential. Async views call this directly.
 
-    Raises ServiceError 2022 (headers missing), 2023 (bad signature or clock), 2024 (key not usable).
+    Raises ServiceError 2022 (missing header), 2023 (invalid signature or clock skew) or 2024 (unusable key).
     """
     key = _header(request, KEY_HEADER).lower()
     nonce = _header(request, NONCE_HEADER)
@@ -81,13 +83,13 @@ def authenticate(request: ASGIRequest) -> Credential:
     signature = bytes.fromhex(signature_text)
     parts = _signed_parts(request, nonce)
     message = b"" if parts.ambiguous() else signed_message(bytes.fromhex(key), signature, parts)
-    genuine = bool(message)
+    signature_valid = bool(message)
     api_key = next(iter(_KNOWN(public_key=key)), None)
     try:
-        _check(request, genuine, nonce, api_key)
+        _check(request, signature_valid, nonce, api_key)
     except ServiceError as error:
         if api_key is not None:
-            denials.record_unauthenticated(api_key, request, error, verified=genuine)
+            denials.record_unauthenticated(api_key, request, error, verified=signature_valid)
         raise
     if api_key is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")
@@ -100,16 +102,16 @@ def query(api_key: ApiKey) -> BoundQuery:
 
 
 def renewed(api_key: ApiKey, request: ASGIRequest) -> ApiKey:
-    """The key as it is now, for a call that lasts. Raises ServiceError 2024."""
-    found: ApiKey | None = next(iter(query(api_key)()), None)
-    if found is None:
+    """Reload the API key during a long-running request. Raises ServiceError 2024 if it is now unusable."""
+    current: ApiKey | None = next(iter(query(api_key)()), None)
+    if current is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")
-    _check_usable(found, request)
-    return found
+    _check_usable(current, request)
+    return current
 
 
 def asgi_request(request: Request) -> ASGIRequest:
-    """The framework's request behind DRF's; the site has no other interface than ASGI."""
+    """Return the Django request that DRF's request wraps. The coordinator runs only under ASGI."""
     inner = request._request
     if not isinstance(inner, ASGIRequest):
         raise TypeError("the API runs under ASGI only")
@@ -117,7 +119,7 @@ def asgi_request(request: Request) -> ASGIRequest:
 
 
 def credential_of(request: Request) -> Credential:
-    """What `authenticate` found."""
+    """Return the credential of an authenticated DRF request."""
     credential: object = request.auth
     if not isinstance(credential, Credential):
         raise TypeError("the request is not authenticated")
@@ -143,19 +145,22 @@ def _signed_parts(request: ASGIRequest, nonce: str) -> SignedParts:
     )
 
 
-def _check(request: ASGIRequest, genuine: bool, nonce: str, api_key: ApiKey | None) -> None:
-    if not genuine:
+def _check(request: ASGIRequest, signature_valid: bool, nonce: str, api_key: ApiKey | None) -> None:
+    """Raise ServiceError if the signature is invalid, the nonce is too far from now or the API key is
+    unusable.
+    """
+    if not signature_valid:
         raise _bad_signature(
             f"{SIGNATURE_HEADER} is not the key's signature of this method, path, nonce, query and body"
         )
     skew = int(nonce) - time.time_ns() // 1_000_000
-    allowed = settings.QUORATE["API_CLOCK_SKEW_MS"]
-    if abs(skew) > allowed:
+    max_skew = settings.QUORATE["API_CLOCK_SKEW_MS"]
+    if abs(skew) > max_skew:
         if len(nonce) == _SECONDS_DIGITS:
             raise _bad_signature(f"{NONCE_HEADER} is in seconds: it must be Unix milliseconds")
-        side = "ahead of" if skew > 0 else "behind"
+        direction = "ahead of" if skew > 0 else "behind"
         raise _bad_signature(
-            f"{NONCE_HEADER} is {abs(skew)} ms {side} the server's clock, allowed are {allowed} ms; "
+            f"{NONCE_HEADER} is {abs(skew)} ms {direction} the server's clock, allowed are {max_skew} ms; "
             "set the clock and sign again"
         )
     if api_key is not None:
@@ -163,8 +168,11 @@ def _check(request: ASGIRequest, genuine: bool, nonce: str, api_key: ApiKey | No
 
 
 def _check_usable(api_key: ApiKey, request: ASGIRequest) -> None:
-    """Raises ServiceError 2024 for a key that is revoked, has expired or may not be used from there, and for
-    one whose member is disabled (A15). Reads `member` with its user."""
+    """Raise ServiceError 2024 if the API key may not be used for this request.
+
+    That is the case if it is revoked or expired, if the client's IP address is not allowed, or if its member
+    is disabled (A15). Reads `member` and the member's user.
+    """
     if api_key.revoked_at is not None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is revoked")
     if api_key.member is not None and not api_key.member.user.is_active:

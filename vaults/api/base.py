@@ -1,4 +1,4 @@
-"""What every view of the compatible API has in common: who may call, how it runs, what it answers."""
+"""The base view of the /v2 API, which handles authentication, rate limits, scopes, idempotency and ETags."""
 
 from collections.abc import Callable, Collection, Sequence
 from typing import Any
@@ -24,7 +24,7 @@ STATUS = {"GET": 200, "HEAD": 200, "PUT": 200, "POST": 201}
 
 
 class Call:
-    """One authenticated call."""
+    """An authenticated API request, with its actor and typed access to its body and query parameters."""
 
     def __init__(self, request: Request) -> None:
         self._request = request
@@ -33,77 +33,81 @@ class Call:
         self.organisation: Organisation = self.credential.api_key.organisation
 
     def body(self) -> Body:
-        """The JSON object that was sent. Raises ServiceError 2003, 2006."""
+        """Return the JSON object in the request body. Raises ServiceError 2003 or 2006."""
         if not self._request._request.body:
             raise ServiceError(ErrorCode.MISSING, "the request needs a JSON body")
         return Body(self._request.data)
 
     def optional_body(self) -> Body:
-        """As `body`, an empty object where nothing was sent."""
+        """Return the JSON object in the request body, or an empty object if there is no body."""
         return self.body() if self._request._request.body else Body({})
 
     def queries(self, name: str) -> list[str]:
-        """Each value of a query parameter: a filter that is given twice lets through what fits either."""
+        """Return the distinct, non-empty values of a query parameter. A repeated filter matches any."""
         return list(dict.fromkeys(filter(None, self._request.query_params.getlist(name))))
 
     def choices(self, name: str, allowed: Collection[str]) -> list[str]:
-        """The same of a parameter with fixed values. Raises ServiceError 2006 for another one."""
+        """Return the values of a query parameter. Raises ServiceError 2006 if a value is not in `allowed`."""
         values = self.queries(name)
         if not set(values) <= set(allowed):
             raise invalid(name, f"must be one of {', '.join(allowed)}")
         return values
 
     def query(self, name: str) -> str:
-        """A query parameter that has one value, "" where absent. Raises ServiceError 2006 for several."""
+        """Return the value of a query parameter, or "". Raises ServiceError 2006 if it has several."""
         values = self.queries(name)
         if len(values) > 1:
             raise invalid(name, "is given twice")
         return values[0] if values else ""
 
     def number(self, name: str, *, low: int = 0, high: int, default: int) -> int:
-        """A query parameter in plain decimal. Raises ServiceError 2006."""
+        """Return a query parameter as a decimal integer from `low` to `high`. Raises ServiceError 2006."""
         text = self.query(name)
         if not text:
             return default
-        # By length first: Python refuses to read numbers of thousands of digits.
+        # The length is checked first, because int() rejects numbers with thousands of digits.
         if not (text.isascii() and text.isdigit() and len(text) <= 15 and low <= int(text) <= high):
             raise invalid(name, f"must be a whole number between {low} and {high}")
         return int(text)
 
     def listen(self, key: str) -> None:
-        """Where the caller would wait (runtime.patience), it is for this ring."""
-        if waiting := patience.of(self._request._request):
-            waiting.listen(key)
+        """Subscribe to the wake-up `key` if the client sent `Prefer: wait` (see `runtime.patience`)."""
+        if waiter := patience.of(self._request._request):
+            waiter.listen(key)
 
-    def wait(self, scope: str, look: Callable[[], tuple[Any, bool]], asking: Sequence[BoundQuery]) -> None:
-        """Where the caller would wait, and has the scope, it gets what `look` gives with True.
+    def wait(self, scope: str, poll: Callable[[], tuple[Any, bool]], queries: Sequence[BoundQuery]) -> None:
+        """Delay the response until `poll` reports a final result, if the client sent `Prefer: wait`.
 
-        asking: what that is going to ask.
+        `poll` returns the response body and whether it is final. `queries` are the queries that it runs,
+        which are preloaded in one round trip. The request waits only while the API key has `scope`.
         """
         request, api_key = asgi_request(self._request), self.credential.api_key
-        waiting = patience.of(request)
-        if waiting is None or not allowed(api_key, scope):
+        waiter = patience.of(request)
+        if waiter is None or not allowed(api_key, scope):
             return
 
-        def again() -> patience.Look | None:
+        def poll_again() -> patience.Look | None:
             try:
-                with preload(*asking, authentication.query(api_key)):
-                    value, final = look()
+                with preload(*queries, authentication.query(api_key)):
+                    value, final = poll()
                     if not allowed(authentication.renewed(api_key, request), scope):
                         return None
-            except ServiceError:  # its next call is told why
+            except ServiceError:  # the client gets the error on its next request
                 return None
-            answer = Answer.of(STATUS[request.method or ""], value)
-            response = answer.response() if request.method == "POST" else etags.conditional(request, answer)
+            serialized = Answer.of(STATUS[request.method or ""], value)
+            response = (
+                serialized.response() if request.method == "POST" else etags.conditional(request, serialized)
+            )
             return patience.Look(response, final)
 
-        waiting.wait(f"api_key:{api_key.pk}", again)
+        waiter.wait(f"api_key:{api_key.pk}", poll_again)
 
 
 class ApiView(OperationsMixin, APIView):
-    """A path; subclasses answer in `answer_get`, `answer_post`, `answer_put`, each with its Operation.
+    """The base class of /v2 endpoints.
 
-    GET just runs. POST and PUT run once for a signature, in one transaction with their stored answer.
+    Subclasses implement `answer_get`, `answer_post` or `answer_put`, each decorated with an `Operation`. A
+    POST or PUT runs only once per signature, in one transaction that also stores its response.
     """
 
     @property
@@ -111,11 +115,12 @@ class ApiView(OperationsMixin, APIView):
         return sorted(self.operations)
 
     def initial(self, request: Request, *args: Any, **kwargs: Any) -> None:
-        # Before authentication: a wrong method is the caller's bug, whoever it is.
+        # The method is checked before authentication, because a wrong method is an error for any client.
         if self._method(request) not in self.operations:
             raise MethodNotAllowed(request.method or "")
         self.perform_authentication(request)
-        # After it: a public key is public, so only what its owner signed may count against it.
+        # The rate limit comes after authentication. Anybody can name a public key, so only requests that its
+        # owner signed may count against it.
         rate_limit.take(credential_of(request).api_key)
 
     def get(self, request: Request, **ids: str) -> HttpResponse:
@@ -128,27 +133,32 @@ class ApiView(OperationsMixin, APIView):
             raise
 
     def post(self, request: Request, **ids: str) -> HttpResponse:
-        answer = replay.once(
+        serialized = replay.once(
             asgi_request(request),
             credential_of(request),
             lambda: self._run(request, ids),
             check=lambda: self.check_permissions(request),
             asking=self.asked_first(Call(request), **ids),
         )
-        return answer.response()
+        return serialized.response()
 
     put = post
     head = get
 
-    def asked_first(self, call: Call, **ids: str) -> Sequence[BoundQuery]:
-        """What a POST or PUT is going to ask, and needs only as it was when the call began."""
+    def asked_first(self, request: Call, **ids: str) -> Sequence[BoundQuery]:
+        """Return the queries to preload for a POST or PUT.
+
+        Their results show the state at the start of the request, so list only queries for which that is
+        sufficient.
+        """
         return ()
 
     def _run(self, request: Request, ids: dict[str, str]) -> Answer:
+        """Check the scope, call the handler for the HTTP method and serialize its result."""
         self.check_permissions(request)
         method = self._method(request)
-        answer = getattr(self, f"answer_{method.lower()}")
-        return Answer.of(STATUS[method], answer(Call(request), **ids))
+        handler = getattr(self, f"answer_{method.lower()}")
+        return Answer.of(STATUS[method], handler(Call(request), **ids))
 
     @staticmethod
     def _method(request: Request) -> str:

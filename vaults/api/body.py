@@ -1,7 +1,8 @@
-"""Reading a request's JSON object: each field typed, an error names its path.
+"""Typed access to the fields of a JSON request body. Each error names the path of the invalid field.
 
-Fields that nobody reads are ignored, because SDKs may send what we do not know; they are never applied (A11).
-Not so inside the objects of native calls: there a misspelt field would change what is asked for.
+Unknown fields are ignored and never applied, because SDKs may send fields that Quorate does not know (A11).
+The nested objects of native requests reject unknown fields, because a misspelled field there would change the
+meaning of the request.
 """
 
 from typing import Any, TypeVar
@@ -16,9 +17,9 @@ R = TypeVar("R", bound=Record)
 
 
 class Body(Fields):
-    """A JSON object; `path` is "" for the whole body. null counts as absent, unless `is_null` is asked.
+    """A JSON object in a request body. Its path is "" for the top-level object.
 
-    All methods raise ServiceError 2003 or 2006.
+    A null counts as a missing field, except in `is_null`. All methods raise ServiceError 2003 or 2006.
     """
 
     error = staticmethod(invalid)
@@ -32,37 +33,40 @@ class Body(Fields):
         return self._left.get(name) is not None
 
     def is_null(self, name: str) -> bool:
-        """Whether the field was sent and is null, for the few fields where that means something."""
+        """Return whether the field was sent as null, for the few fields where that differs from leaving it
+        out.
+        """
         return name in self._left and not self.has(name)
 
     def take(self, name: str) -> Any:
+        """Return the raw value of a required field."""
         if not self.has(name):
             raise missing(self.path(name))
         return self._left[name]
 
     def text(self, name: str, **rules: Any) -> str:
-        """A required text."""
+        """Return a required string. An empty string counts as missing, unless `rules` allow it."""
         if self._left.get(name) == "" and not rules.get("empty"):
             raise missing(self.path(name))
         return super().text(name, **{"max_length": MAX_SAFE_INTEGER, **rules})
 
     def optional_text(self, name: str) -> str:
-        """A text, "" where absent."""
+        """Return a string, or "" if the field is missing."""
         return self.text(name, empty=True) if self.has(name) else ""
 
     def integer(self, name: str, **rules: Any) -> int:
-        """A required integer: neither "2" nor 2.0 nor true."""
+        """Return a required integer. Values such as "2", 2.0 and true are rejected."""
         return super().integer(name, **{"low": -MAX_SAFE_INTEGER, **rules})
 
     def optional_integer(self, name: str) -> int | None:
         return self.integer(name) if self.has(name) else None
 
     def boolean(self, name: str) -> bool:
-        """False where absent."""
+        """Return a boolean, or False if the field is missing."""
         return self.has(name) and super().boolean(name)
 
     def strings(self, name: str, *, max_length: int) -> list[str] | None:
-        """A list of texts, None where absent; empty and repeated ones are for its reader to judge."""
+        """Return a list of strings, or None if it is missing. Items may be empty or repeated."""
         if not self.has(name):
             return None
         entries = self.list(name, max_length=max_length)
@@ -71,26 +75,26 @@ class Body(Fields):
         return [*entries]
 
     def child(self, name: str) -> "Body | None":
-        """An object inside, None where absent."""
+        """Return a nested object, or None if the field is missing."""
         return self.object(name) if self.has(name) else None
 
     def part(self, name: str, form: type[R]) -> R | None:
-        """An object inside that has the form's fields and no others, None where absent."""
+        """Parse a nested object as `record_type`, rejecting unknown fields. Return None if it is missing."""
         return _read(form, self._left[name], self.path(name)) if self.has(name) else None
 
     def parts(self, name: str, form: type[R], *, max_length: int) -> tuple[R, ...]:
-        """A list of such objects, empty where absent."""
+        """Parse a list of nested objects as `record_type`. Return an empty tuple if the list is missing."""
         entries = self.list(name, max_length=max_length) if self.has(name) else ()
         path = self.path(name)
         return tuple(_read(form, entry, f"{path}[{i}]") for i, entry in enumerate(entries))
 
     def document(self, name: str) -> dict[str, Any] | None:
-        """An object for a parser of its own, None where absent."""
+        """Return a nested object as a dict for a separate parser, or None if the field is missing."""
         child = self.child(name)
         return None if child is None else child.fields()
 
     def fields(self) -> dict[str, Any]:
-        """Everything that was sent."""
+        """Return all fields that were sent, as a dict."""
         return dict(self._left)
 
 

@@ -1,4 +1,4 @@
-"""Ids in paths."""
+"""The `<id:...>` URL converter for ids in API paths."""
 
 import re
 
@@ -6,7 +6,7 @@ from django.urls import register_converter
 
 
 class IdConverter:
-    """Letters, digits, "-" and "_" (UUIDs, node ids, request ids); anything else is the id of nothing."""
+    """A converter that matches UUIDs, node ids and request ids: letters, digits, "-" and "_"."""
 
     regex = "[0-9A-Za-z_-]{1,64}"
 
@@ -18,7 +18,7 @@ class IdConverter:
 
 
 def is_id(text: str) -> bool:
-    """Whether a path's segment could be an id."""
+    """Return whether a path segment has the syntax of an id."""
     return re.fullmatch(IdConverter.regex, text) is not None
 
 

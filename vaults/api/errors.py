@@ -1,4 +1,4 @@
-"""Every error becomes one body: {error_code, error_message, error_id} and `field` where one is at fault."""
+"""Error responses of the API: {error_code, error_message, error_id}, and `field` if one field is invalid."""
 
 import json
 import logging
@@ -26,7 +26,7 @@ API_PREFIXES = ("/v2", "/node/v1")
 
 @dataclass(frozen=True)
 class Answer:
-    """An answer as it goes out and as it is stored: HTTP status and JSON bytes."""
+    """An HTTP status and a JSON body in bytes, as they are sent and as they are stored for replays."""
 
     status: int
     body: bytes
@@ -40,14 +40,15 @@ class Answer:
 
 
 def is_api_path(path: str) -> bool:
-    """Whether errors under this decoded path are JSON."""
+    """Return whether errors under this decoded path are sent as JSON."""
     return any(path == prefix or path.startswith(f"{prefix}/") for prefix in API_PREFIXES)
 
 
 def error_answer(error: ServiceError, *, where: str, cause: BaseException | None = None) -> Answer:
-    """The error's answer; its error_id stands in the server log as well.
+    """Log the error under a new error_id, and return the response that carries the same id.
 
-    where: method and path, for the log; cause: logged with its traceback when the error is ours.
+    `where` is the HTTP method and the path, for the log. The traceback of `cause` is logged for server
+    errors.
     """
     error_id = uuid.uuid4().hex
     if error.status >= 500:
@@ -61,7 +62,7 @@ def error_answer(error: ServiceError, *, where: str, cause: BaseException | None
 
 
 def as_service_error(error: Exception) -> ServiceError:
-    """What the caller may know about an exception: of one that nobody foresaw only that it happened."""
+    """Convert an exception to the error that the client may see. Unexpected errors reveal no details."""
     match error:
         case ServiceError():
             return error
@@ -81,17 +82,17 @@ def as_service_error(error: Exception) -> ServiceError:
 
 
 def where(request: HttpRequest) -> str:
-    """Method and path for logs, printable whatever the caller sent."""
+    """Return the request's method and path for the log, with unprintable characters escaped."""
     return f"{request.method} {ascii(request.path)[1:-1]}"
 
 
 def exception_handler(error: Exception, context: dict[str, Any]) -> HttpResponse:
-    """DRF's hook: what a view raised becomes its answer."""
+    """Convert an exception from a DRF view to its response. This is DRF's EXCEPTION_HANDLER."""
     return error_response(error, context["request"]._request, allowed=context["view"].allowed_methods)
 
 
 def error_response(error: Exception, request: HttpRequest, *, allowed: Collection[str]) -> HttpResponse:
-    """The answer to what a view raised; allowed: the methods that its path has."""
+    """Return the response for an exception from a view. `allowed` lists the methods for the Allow header."""
     response = error_answer(as_service_error(error), where=where(request), cause=error).response()
     if isinstance(error, exceptions.MethodNotAllowed):
         response["Allow"] = ", ".join(allowed)
@@ -101,7 +102,7 @@ def error_response(error: Exception, request: HttpRequest, *, allowed: Collectio
 
 
 def _has_odd_id(request: HttpRequest) -> bool:
-    """Whether the path would be a call's if what is no id in it were one, as in /vaults/a%2Fb."""
+    """Return whether the path would match an endpoint if its ids were well-formed, as with /vaults/a%2Fb."""
     raw_path = (request.scope.get("raw_path") or b"") if isinstance(request, ASGIRequest) else b""
     segments = raw_path.split(b"?", 1)[0].decode("latin-1").split("/")
     try:
@@ -111,7 +112,7 @@ def _has_odd_id(request: HttpRequest) -> bool:
     return True
 
 
-# Django's own error pages, named by config.urls.
+# The following functions are Django's error handlers, which `config.views.error_pages` calls.
 
 
 def bad_request(request: HttpRequest, exception: Exception) -> HttpResponseBase:

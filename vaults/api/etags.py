@@ -1,4 +1,4 @@
-"""Conditional reads: an answer that the caller has already is not sent again (RFC 9110, 13.1.2)."""
+"""ETags and conditional GET requests, which avoid resending a response that is cached (RFC 9110, 13.1.2)."""
 
 from hashlib import sha256
 
@@ -8,21 +8,21 @@ from django.utils.http import parse_etags
 
 from vaults.api.errors import Answer
 
-# Enough for the versions that a client may keep of one answer.
+# This is long enough for all versions of one response that a client is likely to cache.
 _MAX_HEADER = 1024
 
 
-def conditional(request: ASGIRequest, answer: Answer) -> HttpResponse:
-    """The answer with its ETag, or 304 where If-None-Match names that one.
+def conditional(request: ASGIRequest, serialized: Answer) -> HttpResponse:
+    """Return the response with its ETag, or a 304 if If-None-Match contains that ETag.
 
-    The tag is of the body's bytes: whatever the answer was made from, another body has another tag.
+    The ETag is a hash of the body, so it changes whenever the body does.
     """
-    etag = f'"{sha256(answer.body).hexdigest()[:32]}"'
-    known = parse_etags(request.headers.get("If-None-Match", "")[:_MAX_HEADER])
-    # Weak comparison, as If-None-Match asks for.
-    matches = "*" in known or etag in {each.removeprefix("W/") for each in known}
-    response = HttpResponse(status=304) if matches else answer.response()
+    etag = f'"{sha256(serialized.body).hexdigest()[:32]}"'
+    client_etags = parse_etags(request.headers.get("If-None-Match", "")[:_MAX_HEADER])
+    # If-None-Match requires weak comparison.
+    matches = "*" in client_etags or etag in {tag.removeprefix("W/") for tag in client_etags}
+    response = HttpResponse(status=304) if matches else serialized.response()
     response["ETag"] = etag
-    # An answer depends on who signed: it may be kept, by its caller, and is asked for again each time.
+    # The response depends on the API key, so only the client may cache it, and must revalidate it each time.
     response["Cache-Control"] = "private, no-cache"
     return response

@@ -1,4 +1,6 @@
-"""Cursor pages as the compatible API shows them: strings, "" for none, and a total kept by counters."""
+"""Cursor pagination in the format of Cobo's API. A cursor is a string, and "" means that there is no such
+page.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -22,7 +24,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Order:
-    """By a column of times and then by id, or by id alone where `time` is ""."""
+    """The sort order of a list: by the column `time` and then by id, or only by id if `time` is ""."""
 
     time: str = "created_at"
     descending: bool = True
@@ -37,52 +39,54 @@ AS_MADE = Order(time="", descending=False)
 
 
 def page(
-    rows: QuerySet[M], call: Call, *, total: int, shape: Callable[[M], T], order: Order = NEWEST_FIRST
+    rows: QuerySet[M], request: Call, *, total: int, shape: Callable[[M], T], order: Order = NEWEST_FIRST
 ) -> Page[T]:
     """Return `page_without_total` with the total count added, as in Cobo's API."""
-    result = page_without_total(rows, call, shape=shape, order=order)
+    result = page_without_total(rows, request, shape=shape, order=order)
     return {"data": result["data"], "pagination": {**result["pagination"], "total_count": total}}
 
 
 def page_without_total(
-    rows: QuerySet[M], call: Call, *, shape: Callable[[M], T], order: Order = NEWEST_FIRST
+    rows: QuerySet[M], request: Call, *, shape: Callable[[M], T], order: Order = NEWEST_FIRST
 ) -> PageWithoutTotal[T]:
     """Return the requested page of `rows`, each serialized by `shape`. Raises ServiceError 2006.
 
     The cost does not depend on the number of rows, because a page starts at its cursor.
     """
-    limit = call.number("limit", low=1, high=MAX_LIMIT, default=DEFAULT_LIMIT)
-    after, before = call.query("after"), call.query("before")
+    limit = request.number("limit", low=1, high=MAX_LIMIT, default=DEFAULT_LIMIT)
+    after, before = request.query("after"), request.query("before")
     if after and before:
         raise invalid("before", "only one of before and after may be given")
     backwards = bool(before)
     cursors = _Cursors(rows.model._meta.label, order)
     field, text = ("before", before) if backwards else ("after", after)
-    # Going back reads the rows in front of the cursor in reverse.
+    # For the previous page, the rows before the cursor are read in reverse order.
     descending = order.descending != backwards
     rows = rows.order_by(*order.names(descending=descending))
     if text:
         rows = rows.filter(cursors.beyond(cursors.parse(text, field), descending=descending))
-    found = list(rows[: limit + 1])
-    more = len(found) > limit
-    found = found[:limit]
+    page_rows = list(rows[: limit + 1])
+    has_more = len(page_rows) > limit
+    page_rows = page_rows[:limit]
     if backwards:
-        found.reverse()
-    # A page reached by a cursor has the row of that cursor on its other side.
-    has_before, has_after = (more, True) if backwards else (bool(text), more)
+        page_rows.reverse()
+    # If the page was reached through a cursor, at least the row of that cursor lies on its other side.
+    has_before, has_after = (has_more, True) if backwards else (bool(text), has_more)
     pagination: Cursors = {
-        "before": cursors.of(found[0]) if found and has_before else "",
-        "after": cursors.of(found[-1]) if found and has_after else "",
+        "before": cursors.of(page_rows[0]) if page_rows and has_before else "",
+        "after": cursors.of(page_rows[-1]) if page_rows and has_after else "",
     }
-    return {"data": [shape(row) for row in found], "pagination": pagination}
+    return {"data": [shape(row) for row in page_rows], "pagination": pagination}
 
 
 class _Cursors:
-    """Signed positions in one kind of list; a changed cursor, or one of another list or order, is refused."""
+    """Signed cursors for one kind of list. A cursor that was modified, or is for another list or order,
+    fails.
+    """
 
     def __init__(self, label: str, order: Order) -> None:
-        way = "descending" if order.descending else "ascending"
-        self._signer = signing.Signer(salt=f"quorate.page.{label}.{order.time}.{way}")
+        direction = "descending" if order.descending else "ascending"
+        self._signer = signing.Signer(salt=f"quorate.page.{label}.{order.time}.{direction}")
         self._time = order.time
 
     def of(self, row: Any) -> str:
@@ -92,6 +96,7 @@ class _Cursors:
         return self._signer.sign_object(position)
 
     def parse(self, text: str, field: str) -> list[str]:
+        """Verify a cursor and return its position. Raises ServiceError 2006 for the parameter `field`."""
         try:
             if len(text) > _MAX_CURSOR:
                 raise signing.BadSignature
@@ -101,12 +106,13 @@ class _Cursors:
         return position
 
     def beyond(self, position: list[str], *, descending: bool) -> Q:
-        way = "lt" if descending else "gt"
-        past_id = Q(**{f"id__{way}": position[0]})
+        """Return the filter for the rows that follow `position` in the given direction."""
+        direction = "lt" if descending else "gt"
+        past_id = Q(**{f"id__{direction}": position[0]})
         if not self._time:
             return past_id
         time = datetime.fromisoformat(position[1])
-        # The first condition is implied; it lets the index start at the cursor.
-        return Q(**{f"{self._time}__{way}e": time}) & (
-            Q(**{f"{self._time}__{way}": time}) | Q(**{self._time: time}) & past_id
+        # The first condition is redundant, but it lets the index scan start at the cursor.
+        return Q(**{f"{self._time}__{direction}e": time}) & (
+            Q(**{f"{self._time}__{direction}": time}) | Q(**{self._time: time}) & past_id
         )

@@ -1,4 +1,4 @@
-"""Bodies are strict JSON, read by the parser of everything that is signed; accents may have either form."""
+"""The parser for request bodies. It uses the same strict JSON parser as all signed documents."""
 
 from collections.abc import Mapping
 from typing import IO, Any
@@ -10,7 +10,7 @@ from wire.canonical import parse_json
 
 
 class StrictJsonParser(BaseParser):
-    """Raises CanonicalError, which names the field at fault."""
+    """A DRF parser that accepts composed or decomposed accents. Its CanonicalError names the bad field."""
 
     media_type = "application/json"
 

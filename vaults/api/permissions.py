@@ -1,4 +1,4 @@
-"""What a caller may do: each view names the scope of each of its methods."""
+"""The DRF permission that checks an API key's scopes."""
 
 from typing import TYPE_CHECKING
 
@@ -9,12 +9,12 @@ from vaults.api.authentication import credential_of
 from vaults.scopes import allowed
 
 if TYPE_CHECKING:
-    # DRF's views import this module while they are being imported themselves.
+    # A runtime import would be circular, because DRF's views load this module while they are being imported.
     from rest_framework.views import APIView
 
 
 class HasScope(BasePermission):
-    """Whether the key has the scope that the view names for the method; None means any key."""
+    """A permission that requires the scope of the view's operation. A scope of None allows any API key."""
 
     message = ""
 

@@ -1,4 +1,4 @@
-"""How fast one API key may call."""
+"""The rate limit per API key."""
 
 from django.conf import settings
 
@@ -8,7 +8,9 @@ from vaults.models import ApiKey
 
 
 def take(api_key: ApiKey) -> None:
-    """Count one call of the key; API_RATE 0 allows any number. Raises TooMany where it has none left."""
+    """Count one request of the API key. Raises `TooMany` if it exceeds the limit. An API_RATE of 0 means no
+    limit.
+    """
     per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
     if seconds := rates.take(str(api_key.id), per_second=per_second, burst=burst):
         raise TooMany(

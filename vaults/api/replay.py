@@ -1,8 +1,8 @@
-"""A signed request runs once: an exact repeat gets the stored answer (docs/api.md).
+"""Replay protection and idempotency: a repeated request gets the stored response (docs/api.md).
 
-The same request is told by its signature and, where the caller sends one, by the Idempotency-Key header: then
-another signature and another connection still mean the same request. The header is not signed, so it adds to
-the signature and never replaces it: a captured call with another header is still the same call.
+A request is identified by its signature and, if present, by its Idempotency-Key header. With that header, a
+retry with a new signature still counts as the same request. The header is not signed, so it adds to the
+signature check and never replaces it: a captured request with a different header is still a replay.
 """
 
 import logging
@@ -31,19 +31,19 @@ logger = logging.getLogger("quorate.api")
 
 IDEMPOTENCY_HEADER = "Idempotency-Key"
 _MAX_IDEMPOTENCY_KEY = 255
-# Beyond two windows the clock check refuses a signed request before its stored answer is looked up; the third
-# is for clocks that differ between the site's machines.
+# A response is stored for this many windows of API_CLOCK_SKEW_MS. After two windows the nonce check rejects
+# the request anyway. The third allows for clock differences between the coordinator's machines.
 _REPLAY_WINDOWS = 3
 _MAX_TRIES = 6
 
 
 class _Repeated(Exception):
-    """The request was made before."""
+    """Another request with the same signature or Idempotency-Key has already been recorded."""
 
 
 @dataclass(frozen=True)
 class _Claim:
-    """What names a request of an API key, and how long it is remembered."""
+    """The unique key that identifies a request of an API key, and the time until which it is stored."""
 
     api_key: ApiKey
     once_key: str
@@ -52,12 +52,15 @@ class _Claim:
 
     @classmethod
     def signed(cls, credential: Credential) -> "_Claim":
-        kept = timedelta(milliseconds=_REPLAY_WINDOWS * settings.QUORATE["API_CLOCK_SKEW_MS"])
-        return cls(credential.api_key, credential.signature_hash, "", timezone.now() + kept)
+        retention = timedelta(milliseconds=_REPLAY_WINDOWS * settings.QUORATE["API_CLOCK_SKEW_MS"])
+        return cls(credential.api_key, credential.signature_hash, "", timezone.now() + retention)
 
     @classmethod
     def named(cls, request: ASGIRequest, credential: Credential) -> "_Claim | None":
-        """Raises ServiceError 2006 for an Idempotency-Key that is not 1 to 255 printable ASCII characters."""
+        """Return the claim for the request's Idempotency-Key, or None if the header is missing.
+
+        Raises ServiceError 2006 unless the header has 1 to 255 printable ASCII characters.
+        """
         key = request.headers.get(IDEMPOTENCY_HEADER)
         if key is None:
             return None
@@ -65,12 +68,14 @@ class _Claim:
             raise invalid(
                 IDEMPOTENCY_HEADER, f"must be 1 to {_MAX_IDEMPOTENCY_KEY} printable ASCII characters"
             )
-        asked = ((request.method or "").encode(), request.get_full_path().encode())
+        method_and_path = ((request.method or "").encode(), request.get_full_path().encode())
         return cls(
             credential.api_key,
-            # Never equal to a signature's hash, whatever the caller chooses.
+            # The tag ensures that no header value can produce the hash of a signature.
             tagged_hash("quorate/idempotency-key/v1", key.encode()).hex(),
-            tagged_hash("quorate/idempotent-request/v1", *asked, sha256(request.body).digest()).hex(),
+            tagged_hash(
+                "quorate/idempotent-request/v1", *method_and_path, sha256(request.body).digest()
+            ).hex(),
             timezone.now() + timedelta(seconds=settings.QUORATE["IDEMPOTENCY_S"]),
         )
 
@@ -78,23 +83,24 @@ class _Claim:
 def once(
     request: ASGIRequest,
     credential: Credential,
-    act: Callable[[], Answer],
+    handler: Callable[[], Answer],
     check: Callable[[], None],
     asking: Sequence[BoundQuery] = (),
 ) -> Answer:
-    """Run `act` in one transaction together with its stored answer, or give the answer stored before.
+    """Run `handler` and store its response in the same transaction, or return the response stored earlier.
 
-    check: raises where the caller may not make the call; a stored answer is given to who still may (A15).
-    asking: what `act` asks first.
-    A repeat that arrives while the first still runs waits for it at the unique constraint. An error answer is
-    stored as well: a refused call must not come to life when it is repeated after something has changed. Only
-    of an internal error nothing is stored; it left nothing behind, so a repeat may try again. Answers 12009
-    when an Idempotency-Key comes back with another request.
+    `check` raises an exception if the client lacks permission, so that only a client that still has it gets a
+    stored response (A15). `queries` are preloaded for `handler`.
+
+    A repeat that arrives while the first request is running waits for it at the unique constraint. Error
+    responses are stored too, so that a rejected request cannot succeed when it is replayed after something
+    has changed. The exception is an internal error, which changed nothing and may be retried. If an
+    Idempotency-Key is reused for a different request, the response is error 12009.
     """
-    for tries in range(_MAX_TRIES):
+    for attempt in range(_MAX_TRIES):
         try:
-            return _once(request, credential, act, check, asking, repeated=tries > 0)
-        except _Repeated:  # the same request was there before; its answer is stored by now
+            return _once(request, credential, handler, check, asking, repeated=attempt > 0)
+        except _Repeated:  # an identical request came first, and its response is stored by now
             continue
     raise ServiceError(ErrorCode.INTERNAL, "the request is being repeated too fast")
 
@@ -102,59 +108,68 @@ def once(
 def _once(
     request: ASGIRequest,
     credential: Credential,
-    act: Callable[[], Answer],
+    handler: Callable[[], Answer],
     check: Callable[[], None],
-    asking: Sequence[BoundQuery],
+    queries: Sequence[BoundQuery],
     *,
     repeated: bool,
 ) -> Answer:
-    """repeated: whether to look for a stored answer. Most calls are new, and taking their rows tells."""
-    signed = _Claim.signed(credential)
-    earlier = _stored(signed) if repeated else None
-    claims = [] if earlier else [signed]
+    """Make one attempt of `once`. Raises `_Repeated` if an identical request was recorded first.
+
+    Only with `repeated` is a stored response looked up first. Most requests are new, and inserting their
+    claims detects the others.
+    """
+    signature_claim = _Claim.signed(credential)
+    stored_response = _stored(signature_claim) if repeated else None
+    claims = [] if stored_response else [signature_claim]
     try:
-        if earlier is None and (named := _Claim.named(request, credential)):
-            earlier = _stored(named) if repeated else None
-            claims += [] if earlier else [named]
-        # A refusal says nothing that the caller was not told; what was refused stays so in the same words.
-        if earlier and earlier.status < HTTPStatus.BAD_REQUEST:
+        if stored_response is None and (key_claim := _Claim.named(request, credential)):
+            stored_response = _stored(key_claim) if repeated else None
+            claims += [] if stored_response else [key_claim]
+        # A stored error needs no permission check. It reveals nothing new, and the client gets the same error
+        # again.
+        if stored_response and stored_response.status < HTTPStatus.BAD_REQUEST:
             check()
-        if earlier and not claims:
-            return earlier
-        with transaction.atomic(), _taken(claims, earlier or Answer(0, b""), asking) as rows:
-            if earlier is None:
-                answer = act()
-                stored = {"status": answer.status, "body": answer.body}
-                execute_batch(*(update_sql(SignedRequest, {"id": row}, stored) for row in rows))
-        return earlier or answer
+        if stored_response and not claims:
+            return stored_response
+        with transaction.atomic(), _taken(claims, stored_response or Answer(0, b""), queries) as rows:
+            if stored_response is None:
+                response = handler()
+                columns = {"status": response.status, "body": response.body}
+                execute_batch(*(update_sql(SignedRequest, {"id": row}, columns) for row in rows))
+        return stored_response or response
     except _Repeated:
         raise
     except Exception as cause:
         error = as_service_error(cause)
         if error.status >= 500:
             raise
-        answer = error_answer(error, where=where(request))
-        with transaction.atomic(), _taken(claims, answer):
+        response = error_answer(error, where=where(request))
+        with transaction.atomic(), _taken(claims, response):
             if denials.is_denial(error):
                 denials.record(credential.api_key, request, error)
-        return answer
+        return response
 
 
 @contextmanager
 def _taken(
-    claims: Sequence[_Claim], answer: Answer, asking: Sequence[BoundQuery] = ()
+    claims: Sequence[_Claim], response: Answer, queries: Sequence[BoundQuery] = ()
 ) -> Iterator[list[int]]:
-    """The ids of their rows. Raises _Repeated where somebody has taken one."""
-    rows = [SignedRequest(**vars(claim), status=answer.status, body=answer.body) for claim in claims]
-    taking = [insert_sql(rows, "ON CONFLICT DO NOTHING RETURNING id")] if rows else []
-    with preload(*asking, first=taking) as found:
-        taken = [row for each in found for (row,) in each]
-        if len(taken) < len(rows):
+    """Insert a row for each claim, preload `queries`, and yield the row ids.
+
+    Raises `_Repeated` if one of the claims already exists.
+    """
+    rows = [SignedRequest(**vars(claim), status=response.status, body=response.body) for claim in claims]
+    inserts = [insert_sql(rows, "ON CONFLICT DO NOTHING RETURNING id")] if rows else []
+    with preload(*queries, first=inserts) as results:
+        row_ids = [row for result in results for (row,) in result]
+        if len(row_ids) < len(rows):
             raise _Repeated
-        yield taken
+        yield row_ids
 
 
 def _stored(claim: _Claim) -> Answer | None:
+    """Return the response stored for the claim, or None. Raises ServiceError 12009 if the request differs."""
     row = SignedRequest.objects.filter(api_key=claim.api_key, once_key=claim.once_key).first()
     if row is None:
         return None

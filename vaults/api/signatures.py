@@ -1,4 +1,4 @@
-"""The vendor's two signatures: of a request by its caller's key, and of an answer or event by the site's."""
+"""The signatures of Cobo's API: clients sign requests, and the coordinator signs responses and events."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -7,13 +7,17 @@ from nacl.signing import SigningKey
 
 from wire.api_signature import double_sha256, is_signed_by
 
-# Signed by the SDK as an empty body: a request whose optional fields are all unset.
+# Cobo's SDK sends this body if all optional fields are unset, but signs it as an empty body.
 _EMPTY_OBJECT = b"{}"
 
 
 @dataclass(frozen=True)
 class SignedParts:
-    """raw_path: percent-encoded, with /v2; path: decoded; query: as sent, without "?"; nonce: digits."""
+    """The parts of an HTTP request that its signature covers.
+
+    `raw_path` is percent-encoded and includes /v2, and `path` is its decoded form. `query` is the query
+    string as sent, without "?". `nonce` consists of digits.
+    """
 
     method: str
     raw_path: bytes
@@ -23,9 +27,9 @@ class SignedParts:
     body: bytes
 
     def candidates(self) -> Iterator[bytes]:
-        """Every string that an honest client may have signed for this request.
+        """Yield every byte string that an honest client may have signed for this request.
 
-        The Python and JS SDKs sign the encoded path, the Go SDK the decoded one.
+        The Python and JavaScript SDKs sign the encoded path, and the Go SDK signs the decoded path.
         """
         for path in dict.fromkeys((self.raw_path, self.path.encode("utf-8", "surrogatepass"))):
             for body in (self.body, b"") if self.body == _EMPTY_OBJECT else (self.body,):
@@ -33,12 +37,15 @@ class SignedParts:
                 yield b"|".join(parts)
 
     def ambiguous(self) -> bool:
-        """Whether a raw separator in path or query would let one signature cover two different requests."""
+        """Return whether a "|" in the path or query could make one signature valid for two requests."""
         return b"|" in self.raw_path or b"|" in self.query or "|" in self.path
 
 
 def sign_answer(key: SigningKey, body: bytes, timestamp: str) -> str:
-    """Hex of the Ed25519 signature of double_sha256(body "|" timestamp); timestamp: Unix milliseconds."""
+    """Return the Ed25519 signature of double_sha256(body "|" timestamp) in hex.
+
+    `timestamp` is in Unix milliseconds.
+    """
     return key.sign(double_sha256(body + b"|" + timestamp.encode())).signature.hex()
 
 

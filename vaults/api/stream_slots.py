@@ -1,4 +1,4 @@
-"""How many event streams may be open at once: each holds a socket for minutes."""
+"""The limits on concurrent event streams, each of which occupies a socket for minutes."""
 
 from collections import Counter
 from typing import ClassVar
@@ -7,14 +7,14 @@ from django.conf import settings
 
 from vaults.errors import TooMany
 
-# When a reader that was refused or cut off may come again.
+# A client whose stream was rejected or closed should reconnect after this many seconds.
 RETRY_S = 5
 
 
 class StreamSlot:
-    """One of the streams that a caller, and this process, may have open.
+    """A reservation for one open event stream, counted per client and per process.
 
-    name: the caller's. Raises TooMany where none is left.
+    `name` identifies the client. The constructor raises `TooMany` if either limit is reached.
     """
 
     _taken: ClassVar[Counter[str]] = Counter()
@@ -30,6 +30,7 @@ class StreamSlot:
         self._taken[name] += 1
 
     def release(self) -> None:
+        """Free the slot. Further calls do nothing."""
         if self._held:
             self._held = False
             self._taken[self._name] -= 1

@@ -1,17 +1,21 @@
-"""Times in calls: Unix milliseconds."""
+"""Parsing of the timestamps in API requests, which are in Unix milliseconds."""
 
 from datetime import UTC, datetime
 
 from vaults.errors import invalid
 
-# 9999-12-31, the last day that a time can name.
+# This is 9999-12-31, the last day that a datetime can represent.
 MAX_TIMESTAMP = 253_402_214_400_000
-# In seconds a time from 1973 to the year 5138 has fewer digits, in milliseconds it has not.
+# A smaller value is probably in seconds. This number is the year 1973 in milliseconds, or 5138 in seconds.
 _LEAST = 100_000_000_000
 
 
 def moment(field: str, milliseconds: int) -> datetime:
-    """The time that a field gives; 0: before all others. Raises ServiceError 2006, also for seconds."""
+    """Convert the Unix milliseconds in the request's `field` to a datetime. 0 is allowed as the earliest
+    time.
+
+    Raises ServiceError 2006 if the value is out of range or seems to be in seconds.
+    """
     if 0 < milliseconds < _LEAST:
         raise invalid(field, "must be a time in Unix milliseconds: this one seems to be in seconds")
     if not 0 <= milliseconds <= MAX_TIMESTAMP:

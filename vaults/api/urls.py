@@ -1,4 +1,6 @@
-"""Paths after /v2; no trailing slashes anywhere. Where requests have a say the path is in tss.api.urls."""
+"""URL patterns below /v2, without trailing slashes. Endpoints that involve TSS requests are in
+`tss.api.urls`.
+"""
 
 from django.urls import path
 

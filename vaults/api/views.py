@@ -16,17 +16,17 @@ _MAX_GROUP_IDS = 50
 
 class ProjectListView(ApiView):
     @Operation("mpc_project.read", "List projects", "Projects", PAGE_PARAMETERS)
-    def answer_get(self, call: Call, **ids: str) -> responses.Page[responses.Project]:
-        total = counts.total(selectors.projects_scope(call.organisation.id))
-        rows = selectors.projects(organisation=call.organisation)
-        return page(rows, call, total=total, shape=representation.project)
+    def answer_get(self, request: Call, **ids: str) -> responses.Page[responses.Project]:
+        total = counts.total(selectors.projects_scope(request.organisation.id))
+        rows = selectors.projects(organisation=request.organisation)
+        return page(rows, request, total=total, shape=representation.project)
 
     @Operation("mpc_project.create", "Create a project", "Projects", body=ref("NewProject"))
-    def answer_post(self, call: Call, **ids: str) -> responses.Project:
-        body = call.body()
+    def answer_post(self, request: Call, **ids: str) -> responses.Project:
+        body = request.body()
         project = services.create_project(
-            actor=call.actor,
-            organisation=call.organisation,
+            actor=request.actor,
+            organisation=request.organisation,
             name=body.text("name"),
             participants=body.integer("participants"),
             threshold=body.integer("threshold"),
@@ -36,14 +36,16 @@ class ProjectListView(ApiView):
 
 class ProjectDetailView(ApiView):
     @Operation("mpc_project.read", "Get a project", "Projects")
-    def answer_get(self, call: Call, **ids: str) -> responses.Project:
-        return representation.project(_get_project(call, ids["project_id"]))
+    def answer_get(self, request: Call, **ids: str) -> responses.Project:
+        return representation.project(_get_project(request, ids["project_id"]))
 
     @Operation("mpc_project.update", "Rename a project", "Projects", body=ref("ProjectName"))
-    def answer_put(self, call: Call, **ids: str) -> responses.Project:
-        project = _get_project(call, ids["project_id"])
-        name = call.body().text("name")
-        return representation.project(services.update_project(actor=call.actor, project=project, name=name))
+    def answer_put(self, request: Call, **ids: str) -> responses.Project:
+        project = _get_project(request, ids["project_id"])
+        name = request.body().text("name")
+        return representation.project(
+            services.update_project(actor=request.actor, project=project, name=name)
+        )
 
 
 class VaultListView(ApiView):
@@ -58,49 +60,49 @@ class VaultListView(ApiView):
         ),
         references_objects=True,
     )
-    def answer_get(self, call: Call, **ids: str) -> responses.Page[responses.Vault]:
-        types = call.choices("vault_type", VaultType.values)
+    def answer_get(self, request: Call, **ids: str) -> responses.Page[responses.Vault]:
+        types = request.choices("vault_type", VaultType.values)
         if not types:
             raise missing("vault_type")
-        project = _optional_project(call, call.query("project_id"))
-        rows = selectors.vaults(organisation=call.organisation, types=types, project=project)
+        project = _optional_project(request, request.query("project_id"))
+        rows = selectors.vaults(organisation=request.organisation, types=types, project=project)
         project_id = project.id if project else None
-        scopes = [selectors.vaults_scope(call.organisation.id, type, project_id) for type in types]
-        return page(rows, call, total=sum(map(counts.total, scopes)), shape=representation.vault)
+        scopes = [selectors.vaults_scope(request.organisation.id, type, project_id) for type in types]
+        return page(rows, request, total=sum(map(counts.total, scopes)), shape=representation.vault)
 
     @Operation("mpc_vault.create", "Create a vault", "Vaults", body=ref("NewVault"), references_objects=True)
-    def answer_post(self, call: Call, **ids: str) -> responses.Vault:
-        body = call.body()
+    def answer_post(self, request: Call, **ids: str) -> responses.Vault:
+        body = request.body()
         type = body.text("vault_type")
         user_controlled = type == VaultType.USER_CONTROLLED
         vault = services.create_vault(
-            actor=call.actor,
-            organisation=call.organisation,
+            actor=request.actor,
+            organisation=request.organisation,
             name=body.text("name"),
             type=type,
-            project=_optional_project(call, body.optional_text("project_id")) if user_controlled else None,
+            project=_optional_project(request, body.optional_text("project_id")) if user_controlled else None,
         )
         return representation.vault(vault)
 
 
 class VaultDetailView(ApiView):
     @Operation("mpc_vault.read", "Get a vault", "Vaults")
-    def answer_get(self, call: Call, **ids: str) -> responses.Vault:
-        return representation.vault(require_vault(call, ids["vault_id"]))
+    def answer_get(self, request: Call, **ids: str) -> responses.Vault:
+        return representation.vault(require_vault(request, ids["vault_id"]))
 
     @Operation("mpc_vault.update", "Rename a vault", "Vaults", body=ref("VaultName"))
-    def answer_put(self, call: Call, **ids: str) -> responses.Vault:
-        vault = require_vault(call, ids["vault_id"])
-        name = call.body().text("name")
-        return representation.vault(services.update_vault(actor=call.actor, vault=vault, name=name))
+    def answer_put(self, request: Call, **ids: str) -> responses.Vault:
+        vault = require_vault(request, ids["vault_id"])
+        name = request.body().text("name")
+        return representation.vault(services.update_vault(actor=request.actor, vault=vault, name=name))
 
 
 class ServiceSignerListView(ApiView):
     """The service signers. As in Cobo's API, the response is a plain array."""
 
     @Operation(None, "List the service signers", "Groups")
-    def answer_get(self, call: Call, **ids: str) -> list[responses.KeyShareHolder]:
-        nodes = selectors.service_nodes(organisation=call.organisation)
+    def answer_get(self, request: Call, **ids: str) -> list[responses.KeyShareHolder]:
+        nodes = selectors.service_nodes(organisation=request.organisation)
         return [representation.service_holder(node) for node in nodes]
 
 
@@ -114,18 +116,20 @@ class GroupListView(ApiView):
             *PAGE_PARAMETERS,
         ),
     )
-    def answer_get(self, call: Call, **ids: str) -> responses.Page[responses.KeyShareHolderGroup]:
-        vault = require_vault(call, ids["vault_id"])
-        types = call.choices("key_share_holder_group_type", GroupType.values)
+    def answer_get(self, request: Call, **ids: str) -> responses.Page[responses.KeyShareHolderGroup]:
+        vault = require_vault(request, ids["vault_id"])
+        types = request.choices("key_share_holder_group_type", GroupType.values)
         total = sum(counts.total(selectors.groups_scope(vault.id, type)) for type in types or (None,))
-        return page(selectors.groups(vault=vault, types=types), call, total=total, shape=representation.group)
+        return page(
+            selectors.groups(vault=vault, types=types), request, total=total, shape=representation.group
+        )
 
     @Operation("mpc_key_group.create", "Create a group", "Groups", body=ref("NewKeyShareHolderGroup"))
-    def answer_post(self, call: Call, **ids: str) -> responses.MadeKeyShareHolderGroup:
-        vault = require_vault(call, ids["vault_id"])
-        body = call.body()
+    def answer_post(self, request: Call, **ids: str) -> responses.MadeKeyShareHolderGroup:
+        vault = require_vault(request, ids["vault_id"])
+        body = request.body()
         group = services.create_group(
-            actor=call.actor,
+            actor=request.actor,
             vault=vault,
             type=body.text("key_share_holder_group_type"),
             participants=body.integer("participants"),
@@ -149,13 +153,13 @@ class RefreshScheduleView(ApiView):
         "Groups",
         body=body_object({"every_days": nullable({"type": "integer", "minimum": 1, "maximum": 365})}),
     )
-    def answer_put(self, call: Call, **ids: str) -> responses.KeyShareHolderGroup:
-        group = require_group(call, ids)
-        body = call.body()
+    def answer_put(self, request: Call, **ids: str) -> responses.KeyShareHolderGroup:
+        group = require_group(request, ids)
+        body = request.body()
         # Here null means "never", so it is not treated as a missing field.
         every_days = None if body.is_null("every_days") else body.integer("every_days")
         return representation.group(
-            services.schedule_refresh(actor=call.actor, group=group, every_days=every_days)
+            services.schedule_refresh(actor=request.actor, group=group, every_days=every_days)
         )
 
 
@@ -173,49 +177,49 @@ class HolderListView(ApiView):
             *PAGE_PARAMETERS,
         ),
     )
-    def answer_get(self, call: Call, **ids: str) -> responses.Page[responses.KeyShareHolder]:
-        vault = require_vault(call, ids["vault_id"])
-        text = ",".join(call.queries("key_share_holder_group_ids"))
+    def answer_get(self, request: Call, **ids: str) -> responses.Page[responses.KeyShareHolder]:
+        vault = require_vault(request, ids["vault_id"])
+        text = ",".join(request.queries("key_share_holder_group_ids"))
         groups = _parse_groups(vault, text) if text else None
         rows = selectors.holders(vault=vault, groups=groups)
         total = selectors.number_of_holders(vault=vault, groups=groups)
-        return page(rows, call, total=total, shape=representation.holder, order=AS_MADE)
+        return page(rows, request, total=total, shape=representation.holder, order=AS_MADE)
 
 
 class HolderDetailView(ApiView):
     @Operation("mpc_key_group.read", "Get a holder by node id", "Groups")
-    def answer_get(self, call: Call, **ids: str) -> responses.KeyShareHolder:
-        vault = require_vault(call, ids["vault_id"])
+    def answer_get(self, request: Call, **ids: str) -> responses.KeyShareHolder:
+        vault = require_vault(request, ids["vault_id"])
         return representation.holder(selectors.get_holder(vault=vault, tss_node_id=ids["tss_node_id"]))
 
 
 class ApiKeyInfoView(ApiView):
     @Operation("api_key.read", "Get the client's own API key", "Own key")
-    def answer_get(self, call: Call, **ids: str) -> responses.ApiKey:
-        return representation.api_key(call.credential.api_key)
+    def answer_get(self, request: Call, **ids: str) -> responses.ApiKey:
+        return representation.api_key(request.credential.api_key)
 
 
-def require_vault(call: Call, vault_id: str) -> Vault:
+def require_vault(request: Call, vault_id: str) -> Vault:
     """Return the vault if it belongs to the client's organisation. Raises ServiceError 2028."""
-    return selectors.get_vault(organisation=call.organisation, vault_id=vault_id)
+    return selectors.get_vault(organisation=request.organisation, vault_id=vault_id)
 
 
-def require_group(call: Call, ids: dict[str, str]) -> Group:
+def require_group(request: Call, ids: dict[str, str]) -> Group:
     """Return the group in the URL if it belongs to the client's organisation. Raises ServiceError 2028."""
-    vault = require_vault(call, ids["vault_id"])
+    vault = require_vault(request, ids["vault_id"])
     return selectors.get_group(vault=vault, group_id=ids["key_share_holder_group_id"])
 
 
-def _get_project(call: Call, project_id: str) -> Project:
-    return selectors.get_project(organisation=call.organisation, project_id=project_id)
+def _get_project(request: Call, project_id: str) -> Project:
+    return selectors.get_project(organisation=request.organisation, project_id=project_id)
 
 
-def _optional_project(call: Call, project_id: str) -> Project | None:
+def _optional_project(request: Call, project_id: str) -> Project | None:
     if not project_id:
         return None
     if selectors.parse_id(project_id) is None:
         raise invalid("project_id", "must be a UUID")
-    return _get_project(call, project_id)
+    return _get_project(request, project_id)
 
 
 def _parse_groups(vault: Vault, text: str) -> list[Group]:

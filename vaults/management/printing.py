@@ -1,4 +1,4 @@
-"""What the management commands share: numbers in, JSON out, clear errors, an actor for the audit log."""
+"""Helpers for management commands: argument parsing, lookups, JSON output, errors and the audit actor."""
 
 import getpass
 import json
@@ -17,7 +17,7 @@ from wire.typed import TypedError, read_id
 
 
 def shell_actor() -> Actor:
-    """Whoever can run commands on this machine, by the name of the account."""
+    """Return the audit actor for a management command, named after the operating system user."""
     return Actor.system(f"shell/{getpass.getuser()}")
 
 
@@ -26,11 +26,11 @@ def print_json(stdout: OutputWrapper, **values: Any) -> None:
 
 
 def whole_number(low: int, high: int) -> Callable[[str], int]:
-    """The type of an option that is a number within these limits."""
+    """Return an argparse type that accepts an integer from `low` to `high`."""
 
     def read(text: str) -> int:
         try:
-            # More digits than Python reads are no number of anything here.
+            # The text is cut because int() rejects very long numbers, and 20 digits are out of range anyway.
             number = int(text[:20])
         except ValueError:
             number = low - 1
@@ -43,7 +43,7 @@ def whole_number(low: int, high: int) -> Callable[[str], int]:
 
 @contextmanager
 def service_errors() -> Iterator[None]:
-    """Turn a ServiceError into the command's own error."""
+    """Convert a ServiceError to a CommandError."""
     try:
         yield
     except ServiceError as error:
@@ -51,7 +51,9 @@ def service_errors() -> Iterator[None]:
 
 
 def typed_id(text: str) -> str | None:
-    """An id whatever its letter case and dashes, None for what is none."""
+    """Return the canonical form of an id that a user typed, ignoring case and dashes, or None if it is
+    invalid.
+    """
     try:
         return read_id(text)
     except TypedError:
@@ -59,7 +61,7 @@ def typed_id(text: str) -> str | None:
 
 
 def find_organisation(text: str) -> Organisation:
-    """An organisation by its id. Raises CommandError."""
+    """Return the organisation with the id `text`. Raises CommandError if there is none."""
     key = typed_id(text)
     organisation = Organisation.objects.filter(pk=key).first() if key else None
     if organisation is None:
@@ -68,22 +70,25 @@ def find_organisation(text: str) -> Organisation:
 
 
 def the_organisation(text: str) -> Organisation:
-    """The organisation with this id; "" for the only one that there is. Raises CommandError."""
+    """Return the organisation with the id `text`, or the only organisation if `text` is "".
+
+    Raises CommandError if there is none or the choice is ambiguous.
+    """
     if text:
         return find_organisation(text)
-    known = list(Organisation.objects.order_by("name")[:20])
-    if not known:
+    organisations = list(Organisation.objects.order_by("name")[:20])
+    if not organisations:
         raise CommandError("there is no organisation yet: make one with create_organisation")
-    if len(known) > 1:
-        words = ", ".join(f"{each.id} ({each.name})" for each in known)
-        raise CommandError(f"say which --organisation: {words}")
-    return known[0]
+    if len(organisations) > 1:
+        listing = ", ".join(f"{organisation.id} ({organisation.name})" for organisation in organisations)
+        raise CommandError(f"say which --organisation: {listing}")
+    return organisations[0]
 
 
 def find_member(organisation: Organisation, username: str) -> Member:
-    """A member by the user's name. Raises CommandError."""
-    named = User.normalize_username(username)
-    member = Member.objects.filter(organisation=organisation, user__username=named).first()
+    """Return the organisation's member with this username. Raises CommandError if there is none."""
+    normalized = User.normalize_username(username)
+    member = Member.objects.filter(organisation=organisation, user__username=normalized).first()
     if member is None:
         raise CommandError(f"{username} is not a member of {organisation.name}")
     return member

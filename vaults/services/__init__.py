@@ -1,6 +1,7 @@
-"""Everything that changes organisations, people, API keys, nodes, vaults and groups.
+"""The services that change organisations, members, API keys, nodes, vaults and groups.
 
-Each function is one transaction with its audit row last, takes its actor explicitly and raises ServiceError.
+Each service takes its actor as an argument, runs in one transaction, writes its audit event last, and raises
+ServiceError on failure.
 """
 
 from vaults.services.api_keys import (

@@ -1,4 +1,4 @@
-"""API keys: the coordinator keeps public keys only."""
+"""Services for API keys. The coordinator stores only their public keys."""
 
 import ipaddress
 from collections.abc import Mapping, Sequence
@@ -24,7 +24,7 @@ _HEX_DIGITS = {64: KeyCurve.ED25519, 66: KeyCurve.SECP256K1}
 
 @dataclass(frozen=True)
 class GeneratedKey:
-    """A key pair made here; `secret` (64 hex digits) is shown once and kept nowhere."""
+    """A newly generated API key. Its `secret` (64 hex digits) is shown once and never stored."""
 
     api_key: ApiKey
     secret: str = field(repr=False)
@@ -41,7 +41,7 @@ def generate_api_key(
     valid_ips: Sequence[str] = (),
     expires_at: datetime | None = None,
 ) -> GeneratedKey:
-    """Make a key pair and register its public key, for whoever does not make one of their own."""
+    """Generate a key pair and register its public key, for clients that do not generate their own."""
     if curve == KeyCurve.SECP256K1:
         private = PrivateKey()
         secret, public = private.secret, private.public_key.format()
@@ -74,10 +74,11 @@ def register_api_key(
     valid_ips: Sequence[str] = (),
     expires_at: datetime | None = None,
 ) -> ApiKey:
-    """Let a public key sign requests: 64 hex digits Ed25519, 66 SECP256K1 (compressed).
+    """Register a public key as an API key: 64 hex digits for Ed25519, or 66 for compressed SECP256K1.
 
-    member: whose key it is; a robot's where None. valid_ips: addresses and CIDR ranges, empty for any.
-    Raises ServiceError 2006 naming the field, 2040 when the key is registered already.
+    `member` owns the key, and None makes it a service account's key. `valid_ips` lists the allowed IP
+    addresses and CIDR ranges, and allows all if it is empty. Raises ServiceError 2006 with the invalid field,
+    or 2040 if the key is already registered.
     """
     name = read_name(name, field="name", max_length=30)
     curve, key = _parse_public_key(public_key)
@@ -110,7 +111,7 @@ def register_api_key(
 
 
 def revoke_api_key(*, actor: Actor, api_key: ApiKey) -> ApiKey:
-    """Make a key useless from now on. Raises ServiceError 2029 when it is revoked already."""
+    """Revoke the API key immediately. Raises ServiceError 2029 if it is already revoked."""
     now = timezone.now()
     with transaction.atomic():
         revoked = ApiKey.objects.filter(pk=api_key.pk, revoked_at=None).update(revoked_at=now, updated_at=now)
@@ -122,9 +123,10 @@ def revoke_api_key(*, actor: Actor, api_key: ApiKey) -> ApiKey:
 
 
 def set_response_key(*, actor: Actor, api_key: ApiKey, response_key: str) -> ApiKey:
-    """Sign answers to this client with the key that it has learnt. response_key: the public one, hex.
+    """Choose the key that signs the responses to this client, during a rotation of the response key.
 
-    Raises ServiceError 2006 where the site has no such key.
+    `response_key` is the public key in hex. Raises ServiceError 2006 unless it is the coordinator's current
+    or next key.
     """
     names = ("RESPONSE_SIGNING_KEY", "NEXT_RESPONSE_SIGNING_KEY")
     seeds = [settings.QUORATE[name] for name in names]
@@ -138,7 +140,7 @@ def set_response_key(*, actor: Actor, api_key: ApiKey, response_key: str) -> Api
 
 
 def key_text(text: str) -> str:
-    """A public key as it is kept, from how people paste it."""
+    """Normalize a pasted public key to its stored form: lower-case hex without spaces or "0x"."""
     return text.strip().lower().removeprefix("0x")
 
 
@@ -152,7 +154,7 @@ def _parse_public_key(text: str) -> tuple[KeyCurve, str]:
     if curve is None or 2 * len(data) != len(text):
         raise invalid("public_key", "must be 64 (ED25519) or 66 (SECP256K1) hex digits")
     if curve is KeyCurve.ED25519:
-        # A point of small order would verify signatures that nobody made.
+        # This rejects points of small order, for which anybody can forge a signature.
         valid = crypto_core_ed25519_is_valid_point(data)
     else:
         try:
@@ -178,5 +180,5 @@ def _parse_networks(values: Sequence[str]) -> list[str]:
     return networks
 
 
-def _audit(actor: Actor, act: str, api_key: ApiKey, detail: Mapping[str, object]) -> None:
-    actor.did(act, f"api_key:{api_key.id}", {"name": api_key.name, **detail}, api_key.organisation_id)
+def _audit(actor: Actor, action: str, api_key: ApiKey, detail: Mapping[str, object]) -> None:
+    actor.did(action, f"api_key:{api_key.id}", {"name": api_key.name, **detail}, api_key.organisation_id)

@@ -1,7 +1,8 @@
-"""What becomes of a group after it was made: deletion, promotion, replaced holders, scheduled Refresh.
+"""Services that change an existing group: deletion, promotion, holder replacement and the Refresh schedule.
 
-Functions that another act is part of (`supersede_main`, `promote_group`) run in that act's transaction, which
-records it. Whether requests stand in the way is for tss.requests.groups, which calls these.
+`supersede_main` and `promote_group` are steps of a larger action. They run in its transaction, and that
+action writes the audit event. `tss.requests.groups` checks for conflicting TSS requests before it calls these
+services.
 """
 
 from collections.abc import Callable
@@ -23,10 +24,10 @@ _CHANGED_MEANWHILE = "the group was changed meanwhile; read it again"
 
 
 def retire_group(*, actor: Actor, group: Group) -> Group:
-    """Delete a group: a label only, no node hears of it and no share is erased (R16).
+    """Mark a group as deleted. No node is notified and no share is erased (R16).
 
-    Raises ServiceError 2029 for the active Main group: without it nobody could approve a change of the vault.
-    So a vault with a key keeps an active Main group, and with it a group that is able to sign.
+    Raises ServiceError 2029 for the active Main group, without which nobody could approve changes to the
+    vault. A vault with a key therefore always has an active Main group that can sign.
     """
     if group.type == GroupType.MAIN and group.status == GroupStatus.VALID:
         raise wrong_state("this is the vault's active MainGroup: promote another group first")
@@ -37,17 +38,18 @@ def retire_group(*, actor: Actor, group: Group) -> Group:
 
 
 def supersede_main(group: Group) -> None:
-    """Another group has taken the place of this Main group. Raises ServiceError 2029 if it is not active."""
+    """Retire a Main group that another group replaces. Raises ServiceError 2029 if it is not active."""
     if group.type != GroupType.MAIN or group.status != GroupStatus.VALID:
         raise wrong_state("the group is not the vault's active MainGroup")
     _retire(group, status=GroupStatus.UNAVAILABLE)
 
 
 def promote_group(*, group: Group, main: Group, keep_main: bool) -> None:
-    """Make `group` the vault's Main group (R16); the old one becomes a SigningGroup if it is kept.
+    """Make `group` the vault's Main group in place of `main` (R16).
 
-    The manifests keep their roles until the next change of shares: nodes follow the approved request. Raises
-    ServiceError 2029 when either is no longer what it was.
+    With `keep_main` the old Main group becomes a SigningGroup, and otherwise it is retired. The manifests
+    keep their roles until the shares next change, and the nodes rely on the approved request. Raises
+    ServiceError 2029 if either group was changed concurrently.
     """
     if keep_main:
         _change_type(main, GroupType.SIGNING)
@@ -63,21 +65,22 @@ def replace_holder(
     new_tss_node_id: str,
     rows: Callable[[], None] | None = None,
 ) -> Holder:
-    """Say which node shall take a holder's place in the next Recovery or change of members (R6).
+    """Choose the node that replaces `holder` in the next Recovery or change of members (R6).
 
-    Naming the holder's own node takes an earlier word back. rows: writes what follows from the change, before
-    the audit row, since that waits for every other writer of the chain. Raises ServiceError 2006 naming the
-    field; 2029 for a group without shares, and for a holder whose place was given away meanwhile.
+    Passing the holder's own node id cancels an earlier choice. `rows` is a callback that writes related
+    changes. It runs before the audit event, which must wait for all other writers of the audit log. Raises
+    ServiceError 2006 with the invalid field, or 2029 if the group has no shares or the holder has already
+    been replaced.
     """
     group = holder.group
     with transaction.atomic():
         hold_vault(group.vault)
         _check_active(group)
-        new = None if new_tss_node_id == holder.node_id else _newcomer(holder, new_tss_node_id)
-        holder.replacement = new
-        holder.status = HolderStatus.VALID if new is None else HolderStatus.CHANGED
-        # A change of shares makes the rows of its roster anew.
-        if not Holder.objects.filter(pk=holder.pk).update(replacement=new, status=holder.status):
+        replacement = None if new_tss_node_id == holder.node_id else _newcomer(holder, new_tss_node_id)
+        holder.replacement = replacement
+        holder.status = HolderStatus.VALID if replacement is None else HolderStatus.CHANGED
+        # The row may be gone, because a change of shares recreates the group's holder rows.
+        if not Holder.objects.filter(pk=holder.pk).update(replacement=replacement, status=holder.status):
             raise wrong_state(_CHANGED_MEANWHILE)
         if rows is not None:
             rows()
@@ -87,9 +90,9 @@ def replace_holder(
 
 
 def schedule_refresh(*, actor: Actor, group: Group, every_days: int | None) -> Group:
-    """Ask for a Refresh of the group every so many days, the first that long from now; None: never.
+    """Schedule a Refresh of the group every `every_days` days, counted from now. None ends the schedule.
 
-    Raises ServiceError 2006, 2029.
+    Raises ServiceError 2006 or 2029.
     """
     if every_days is not None and not 1 <= every_days <= MAX_REFRESH_DAYS:
         raise invalid("every_days", f"must be between 1 and {MAX_REFRESH_DAYS}, or null")
@@ -103,6 +106,7 @@ def schedule_refresh(*, actor: Actor, group: Group, every_days: int | None) -> G
 
 
 def _newcomer(holder: Holder, tss_node_id: str) -> Node:
+    """Return the node `tss_node_id` if it may replace `holder`. Raises ServiceError 2006 otherwise."""
     group = holder.group
     others = Holder.objects.filter(group=group).exclude(pk=holder.pk).select_related("node", "replacement")
     node = Node.objects.filter(pk=tss_node_id).first()
@@ -130,8 +134,9 @@ def _check_active(group: Group) -> None:
 
 
 def _retire(group: Group, *, status: str) -> None:
+    """Retire the group with the given status, end its Refresh schedule and remove it from the list totals."""
     now = timezone.now()
-    # Participants too, for they are taken off the totals.
+    # `participants` is compared too, because that number is subtracted from the totals.
     unchanged = Group.objects.filter(
         pk=group.pk,
         type=group.type,
@@ -153,5 +158,6 @@ def _change_type(group: Group, type: GroupType) -> None:
 
 
 def _swap(unchanged: "QuerySet[Group]", **changes: object) -> None:
+    """Update the group if it still matches the filter `unchanged`. Raises ServiceError 2029 otherwise."""
     if unchanged.update(**changes) != 1:
         raise wrong_state(_CHANGED_MEANWHILE)

@@ -1,4 +1,4 @@
-"""Key share holder groups: who would hold shares, and the manifest that says so."""
+"""Services that create key share holder groups and their manifests."""
 
 import uuid
 from collections.abc import Collection, Mapping, Sequence
@@ -24,7 +24,7 @@ _HOLDER_TYPES = ("API", "Cobo", "Mobile")
 
 @dataclass(frozen=True)
 class HolderChoice:
-    """A holder as the caller names it; type "" leaves it to the node's kind, name "" to the node's name."""
+    """A holder as the client specifies it. An empty `name` or `type` defaults to that of the node."""
 
     tss_node_id: str
     name: str = ""
@@ -41,9 +41,10 @@ def create_group(
     threshold: int,
     holders: Sequence[HolderChoice],
 ) -> Group:
-    """Make a group in status New and its manifest, the holders in the order given.
+    """Create a group with the status New, and its manifest, which lists the holders in the given order.
 
-    Raises ServiceError 2003 or 2006 naming the field, as in key_share_holders[1].tss_node_id.
+    If exactly one holder is missing, a service signer is added. Raises ServiceError 2003 or 2006 with the
+    invalid field, such as key_share_holders[1].tss_node_id.
     """
     if type not in GroupType.values:
         raise invalid("key_share_holder_group_type", f"must be one of {', '.join(GroupType.values)}")
@@ -54,16 +55,17 @@ def create_group(
         raise invalid("participants", f"is {participants}, but {len(holders)} key_share_holders are named")
     with transaction.atomic():
         hold_vault(vault)
-        taken = taken_nodes(vault, type)
-        members = _resolve(vault, holders, taken)
+        unavailable = taken_nodes(vault, type)
+        members = _resolve(vault, holders, unavailable)
         if len(members) == participants - 1:
-            members.append(_service_holder(vault, type, members, participants, taken))
+            members.append(_service_holder(vault, type, members, participants, unavailable))
         if len(members) != participants:
             raise invalid(
                 "participants", f"is {participants}, but {len(members)} key_share_holders are named"
             )
         group_id = uuid.uuid4()
-        # R1 is not checked here: nodes refuse too many service members, the service is no judge of that.
+        # R1 (the limit on service signers) is not checked here. The nodes enforce it, because it protects
+        # them against the coordinator.
         manifest = Manifest(
             organisation_id=str(vault.organisation_id),
             vault_id=str(vault.id),
@@ -79,9 +81,10 @@ def create_group(
 
 
 def restore_group(*, vault: Vault, type: str, manifest: Manifest) -> Group:
-    """Make a group again that an older database lacks, under the nodes' names, in the caller's transaction.
+    """Recreate a group that is missing from a restored database, in the caller's transaction.
 
-    manifest: proved by whoever holds its shares. The event says `created` again; who asks for it records why.
+    `manifest` must have been proved by a node that holds the group's shares. The holders get the names of
+    their nodes. The "created" event is emitted again, and the caller writes the audit event.
     """
     nodes = Node.objects.in_bulk(manifest.node_ids)
     members = [(nodes[node_id], HolderChoice(node_id)) for node_id in manifest.node_ids]
@@ -91,6 +94,7 @@ def restore_group(*, vault: Vault, type: str, manifest: Manifest) -> Group:
 
 
 def _make(vault: Vault, type: str, manifest: Manifest, members: Sequence[tuple[Node, HolderChoice]]) -> Group:
+    """Insert the group and its holders, and update the list totals."""
     group = Group.objects.create(
         id=uuid.UUID(manifest.group_id),
         vault=vault,
@@ -120,31 +124,38 @@ def _detail(group: Group) -> dict[str, Json]:
 
 
 def taken_nodes(vault: Vault, type: str) -> frozenset[str]:
-    """Ids of the nodes that may not join a group of this type; none where the policy lets groups share."""
+    """Return the ids of the nodes that may not join a new group of `type`, because they are in another group.
+
+    The set is empty if the vault's policy allows groups to share nodes.
+    """
     if policies.current(vault).shared_nodes:
         return frozenset()
     holders = selectors.holders(vault=vault).filter(group__status=GroupStatus.VALID)
-    if type == GroupType.MAIN:  # a new Main group takes the old one's place in a Recovery
+    if type == GroupType.MAIN:  # in a Recovery, a new Main group replaces the old one
         holders = holders.exclude(group__type=GroupType.MAIN)
     return frozenset(holders.values_list("node_id", flat=True))
 
 
 def usable(node: Node, vault: Vault) -> bool:
-    """Whether a group of the vault may name the node."""
+    """Return whether the node may be a holder in a group of this vault."""
     if node.kind == NodeKind.SERVICE:
         return vault.organisation.service_signer_enabled
     return node.organisation_id == vault.organisation_id
 
 
 def count_group(group: Group, by: int = 1) -> None:
-    """Add the group and its holders to the totals of their lists; by: -1 takes them out."""
+    """Add the group and its holders to the list totals, or subtract them if `by` is -1."""
     counts.count(selectors.groups_scope(group.vault_id), by)
     counts.count(selectors.groups_scope(group.vault_id, group.type), by)
     counts.count(selectors.holders_scope(group.vault_id), by * group.participants)
 
 
 def announce(*, actor: Actor, group: Group, what: str, detail: Mapping[str, Json]) -> None:
-    """Event and audit row of a change; call it last in its transaction (audit.services.record)."""
+    """Emit the webhook event and write the audit event for a change of a group.
+
+    `action` is the last part of both event names. Call this last in the transaction (see
+    `audit.services.record`).
+    """
     _emit(group, what, detail)
     actor.did(
         f"group.{what}",
@@ -154,10 +165,10 @@ def announce(*, actor: Actor, group: Group, what: str, detail: Mapping[str, Json
     )
 
 
-def _emit(group: Group, what: str, detail: Mapping[str, Json]) -> None:
+def _emit(group: Group, action: str, detail: Mapping[str, Json]) -> None:
     outbox.emit(
         organisation_id=str(group.vault.organisation_id),
-        type=f"quorate.group.{what}",
+        type=f"quorate.group.{action}",
         data={
             "data_type": "KeyShareHolderGroup",
             "key_share_holder_group_id": str(group.id),
@@ -168,12 +179,13 @@ def _emit(group: Group, what: str, detail: Mapping[str, Json]) -> None:
 
 
 def _resolve(
-    vault: Vault, holders: Sequence[HolderChoice], taken: Collection[str]
+    vault: Vault, holders: Sequence[HolderChoice], unavailable: Collection[str]
 ) -> list[tuple[Node, HolderChoice]]:
+    """Validate the requested holders and pair each with its node. Raises ServiceError 2003 or 2006."""
     for position, choice in enumerate(holders):
         _check_choice(choice, f"key_share_holders[{position}]")
     ids = [choice.tss_node_id for choice in holders]
-    # Ids are compared byte for byte: a variant in case, space or Unicode form is another, unknown id.
+    # Ids are compared byte for byte. A variant in case, spacing or Unicode form is an unknown id.
     nodes = Node.objects.in_bulk(ids)
     members: list[tuple[Node, HolderChoice]] = []
     seen: dict[str, int] = {}
@@ -185,7 +197,7 @@ def _resolve(
         if choice.tss_node_id in seen:
             first = seen[choice.tss_node_id]
             raise invalid(f"{field}.tss_node_id", f"is the same node as key_share_holders[{first}]")
-        if choice.tss_node_id in taken:
+        if choice.tss_node_id in unavailable:
             raise invalid(
                 f"{field}.tss_node_id",
                 "is in another group of the vault, and the vault's policy lets no node be in two",
@@ -211,19 +223,20 @@ def _service_holder(
     type: str,
     members: Sequence[tuple[Node, HolderChoice]],
     participants: int,
-    taken: Collection[str],
+    unavailable: Collection[str],
 ) -> tuple[Node, HolderChoice]:
-    # The service holder may be left out (docs/api.md).
-    named = f"participants is {participants}, but {len(members)} key_share_holders are named"
+    """Return a service signer for the one holder that the client left out. Raises ServiceError 2006."""
+    # Clients may omit the service signer from the list of holders (docs/api.md).
+    mismatch = f"participants is {participants}, but {len(members)} key_share_holders are named"
     if type == GroupType.RECOVERY:
-        why = "the service holder is not added to a RecoveryGroup"
+        reason = "the service holder is not added to a RecoveryGroup"
     elif any(node.kind == NodeKind.SERVICE for node, _ in members):
-        why = "a holder of type Cobo is among them already"
+        reason = "a holder of type Cobo is among them already"
     elif not vault.organisation.service_signer_enabled:
-        why = "the organisation does not use the service holder"
+        reason = "the organisation does not use the service holder"
     else:
-        free = selectors.service_nodes(organisation=vault.organisation).exclude(pk__in=taken)
+        free = selectors.service_nodes(organisation=vault.organisation).exclude(pk__in=unavailable)
         if node := free.first():
             return node, HolderChoice(tss_node_id=node.tss_node_id, signer=True)
-        why = "no service holder is free to join"
-    raise ServiceError(ErrorCode.INVALID, f"{named} and {why}", "participants")
+        reason = "no service holder is free to join"
+    raise ServiceError(ErrorCode.INVALID, f"{mismatch} and {reason}", "participants")

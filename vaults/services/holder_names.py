@@ -1,4 +1,4 @@
-"""What the holders of one group are called: it is by their names that people tell them apart."""
+"""Unique names for the holders of a group. Users tell holders apart by their names."""
 
 from collections.abc import Sequence
 
@@ -9,24 +9,25 @@ _MAX_NAME = 100
 
 
 def holder_names(asked: Sequence[tuple[str, str]], field: str) -> list[str]:
-    """A name for each holder, all different.
+    """Return a name for each holder, so that no two names are equal when case is ignored.
 
-    asked: of each the name that the caller gives it, "" for none, and the one that it has otherwise, which
-    gets a number where it is taken; field: where the caller names the holders. Raises ServiceError 2006.
+    `candidates` has a pair for each holder: the name that the client chose (or ""), and a default name. A
+    default name that is already in use gets a number. `field` is the path of the holders in the request.
+    Raises ServiceError 2006 if a chosen name is invalid or a duplicate.
     """
     taken: dict[str, int] = {}
-    given = []
+    chosen = []
     for position, (name, _) in enumerate(asked):
-        where = f"{field}[{position}].name"
-        given.append(read_name(name, field=where, max_length=_MAX_NAME) if name else "")
-        if name and (first := taken.setdefault(given[-1].casefold(), position)) != position:
-            raise invalid(where, f"is the name of {field}[{first}] too")
+        path = f"{field}[{position}].name"
+        chosen.append(read_name(name, field=path, max_length=_MAX_NAME) if name else "")
+        if name and (first := taken.setdefault(chosen[-1].casefold(), position)) != position:
+            raise invalid(path, f"is the name of {field}[{first}] too")
     names = []
-    for name, (_, usual) in zip(given, asked, strict=True):
-        found, number = name or usual, 1
-        while not name and found.casefold() in taken:
+    for name, (_, default) in zip(chosen, asked, strict=True):
+        unique, number = name or default, 1
+        while not name and unique.casefold() in taken:
             number += 1
-            found = f"{usual[: _MAX_NAME - 4]} {number}"
-        taken.setdefault(found.casefold(), -1)
-        names.append(found)
+            unique = f"{default[: _MAX_NAME - 4]} {number}"
+        taken.setdefault(unique.casefold(), -1)
+        names.append(unique)
     return names

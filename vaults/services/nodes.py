@@ -1,4 +1,4 @@
-"""Signer nodes: enrolment with a one-time code, and who owns them."""
+"""Services for signer nodes: enrolment with a single-use code, holder cards and ownership."""
 
 import secrets
 from datetime import timedelta
@@ -17,7 +17,7 @@ from wire.fields import WireError
 from wire.identity import HolderCard
 
 _CODE_LIFETIME_S = 7 * 24 * 3600
-# What a node is called that came back with the shares which it holds.
+# A node that `restore_node` recreated has a name with this prefix until it enrols again.
 _RESTORED = "Restored"
 _MAX_CODE = 100
 _MAX_SOFTWARE = 32
@@ -33,9 +33,10 @@ def create_enrolment_code(
     owner: Member | None = None,
     lifetime_s: int = _CODE_LIFETIME_S,
 ) -> str:
-    """Make a one-time code with which one node joins; it is returned once, only its hash is kept.
+    """Create and return a single-use code with which one node can enrol. Only its hash is stored.
 
-    name: what people call the node. service: for the service's own signer, which belongs to no organisation.
+    `name` becomes the node's display name. With `service`, the code is for a service signer, which belongs to
+    no organisation.
     """
     name = read_name(name, field="name", max_length=100)
     if service == (organisation is not None):
@@ -62,11 +63,11 @@ def create_enrolment_code(
 
 
 def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
-    """Let the node whose card this is join with `code`; the same node may repeat the same call.
+    """Enrol the node that `holder_card` describes, using `code`. The same node may repeat the request.
 
-    The caller has checked that the card's own key signed the call (proof of possession).
-    Raises ServiceError: 2006 for a bad card; 2025 for an unknown, used or expired code, or a node that has
-    joined with another one.
+    The caller must have verified that the card's own key signed the request (proof of possession). Raises
+    ServiceError 2006 for an invalid card. Raises 2025 if the code is unknown, used or expired, or if the node
+    has enrolled with another code.
     """
     if not isinstance(code, str) or not 0 < len(code) <= _MAX_CODE:
         raise invalid("code", "must be text, as it was given out")
@@ -89,7 +90,7 @@ def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
     with transaction.atomic():
         node = _create_node(row, card, software)
         if node is None:
-            # The same node called twice at once, or it joined with another code.
+            # Either the node sent two requests concurrently, or it has enrolled with another code.
             row.refresh_from_db()
             return _enrolled_before(row, card)
         unused = EnrolmentCode.objects.filter(pk=row.pk, used_at=None)
@@ -107,10 +108,10 @@ def enrol_node(*, code: Json, holder_card: Json, software: Json) -> Node:
 
 
 def restore_node(*, organisation: Organisation, card: HolderCard) -> Node:
-    """Make a holder's node again that an older database lacks, in the caller's transaction.
+    """Recreate a holder's node that is missing from a restored database, in the caller's transaction.
 
-    card: from the roster of shares that it is certified to hold. Its name and owner come with the next code
-    that it enrols with. Raises ServiceError 2029 for a node of the service itself, which must enrol again.
+    `card` comes from the roster of a share set that the node is certified to hold. The node gets its name and
+    owner when it next enrols. Raises ServiceError 2029 for a service signer, which must enrol again instead.
     """
     if card.kind != _CARD_KIND[NodeKind.API]:
         raise wrong_state(f"the service's own node {card.node_id} has to enrol again")
@@ -129,10 +130,11 @@ def restore_node(*, organisation: Organisation, card: HolderCard) -> Node:
 
 
 def publish_card(*, node: Node, card: HolderCard) -> None:
-    """Take the node's own new card: it is in every roster that is made from now on (R7).
+    """Store the node's new holder card, which all future rosters will contain (R7).
 
-    The caller has verified the card's signature. The same card again changes nothing. Raises ServiceError:
-    2006 for another node's card or kind, 2029 for one that is not newer.
+    The caller must have verified the card's signature. Publishing the same card again changes nothing. Raises
+    ServiceError 2006 if the card has another node id or kind, or 2029 if it is not newer than the stored
+    card.
     """
     if card.node_id != node.tss_node_id:
         raise invalid("card.node_id", "is another node's")
@@ -151,7 +153,7 @@ def publish_card(*, node: Node, card: HolderCard) -> None:
 
 
 def assign_node_owner(*, actor: Actor, node: Node, owner: Member | None) -> Node:
-    """Say whose node it is; a holder belongs to at most one member."""
+    """Make `owner` the one member who owns the node, or remove the owner if it is None."""
     if owner is not None and owner.organisation_id != node.organisation_id:
         raise invalid("owner", "is not a member of the node's organisation")
     with transaction.atomic():
@@ -174,6 +176,7 @@ def assign_node_owner(*, actor: Actor, node: Node, owner: Member | None) -> Node
 
 
 def _create_node(row: EnrolmentCode, card: HolderCard, software: str) -> Node | None:
+    """Create the node for the enrolment code `row`. Return None if the node has already enrolled."""
     try:
         with transaction.atomic():
             return Node.objects.create(
@@ -192,15 +195,19 @@ def _create_node(row: EnrolmentCode, card: HolderCard, software: str) -> Node | 
 
 
 def _named_again(row: EnrolmentCode, card: HolderCard) -> Node | None:
-    """A node that `restore_node` made, and no code yet: it takes this one's name and owner."""
-    known = Node.objects.filter(pk=card.node_id, organisation=row.organisation, kind=row.kind)
-    nameless = known.exclude(pk__in=EnrolmentCode.objects.exclude(node=None).values("node"))
-    if not nameless.filter(name__startswith=_RESTORED).update(name=row.name, owner=row.owner):
+    """Give the code's name and owner to a node that `restore_node` created and that has not enrolled since.
+
+    Returns the node, or None if there is no such node.
+    """
+    existing = Node.objects.filter(pk=card.node_id, organisation=row.organisation, kind=row.kind)
+    never_enrolled = existing.exclude(pk__in=EnrolmentCode.objects.exclude(node=None).values("node"))
+    if not never_enrolled.filter(name__startswith=_RESTORED).update(name=row.name, owner=row.owner):
         return None
-    return known.get()
+    return existing.get()
 
 
 def _enrolled_before(row: EnrolmentCode, card: HolderCard) -> Node:
+    """Return the node if it has already enrolled with this code. Raises ServiceError 2025 otherwise."""
     if row.node is not None and row.node.tss_node_id == card.node_id:
         return row.node
     if row.used_at is not None:
@@ -210,10 +217,10 @@ def _enrolled_before(row: EnrolmentCode, card: HolderCard) -> Node:
     )
 
 
-def _refused(why: str) -> ServiceError:
-    return ServiceError(ErrorCode.FORBIDDEN, f"code: {why}; ask for a new one", "code")
+def _refused(reason: str) -> ServiceError:
+    return ServiceError(ErrorCode.FORBIDDEN, f"code: {reason}; ask for a new one", "code")
 
 
 def _hash(code: str) -> str:
-    # 192 random bits: a plain hash cannot be searched.
+    # A code has 160 random bits, so an unsalted hash cannot be brute-forced.
     return sha256("".join(code.split()).lower().encode()).hexdigest()

@@ -1,4 +1,4 @@
-"""Organisations and the people in them."""
+"""Services for organisations, users and members."""
 
 import secrets
 from dataclasses import dataclass, field
@@ -17,14 +17,14 @@ from vaults.text import read_name
 
 @dataclass(frozen=True)
 class Administrator:
-    """A new administrator; `password` is shown once and kept nowhere."""
+    """A newly created administrator. The `password` is shown once, and only its hash is stored."""
 
     member: Member
     password: str = field(repr=False)
 
 
 def create_organisation(*, actor: Actor, name: str) -> Organisation:
-    """Make a tenant."""
+    """Create an organisation (a tenant)."""
     name = read_name(name, field="name", max_length=100)
     with transaction.atomic():
         organisation = Organisation.objects.create(name=name)
@@ -33,7 +33,7 @@ def create_organisation(*, actor: Actor, name: str) -> Organisation:
 
 
 def set_service_signer(*, actor: Actor, organisation: Organisation, enabled: bool) -> Organisation:
-    """Say whether new groups and requests may name the service's own signer; shares that it has stay."""
+    """Set whether new groups and requests may use the service signer. It keeps its existing shares."""
     with transaction.atomic():
         Organisation.objects.filter(pk=organisation.pk).update(service_signer_enabled=enabled)
         subject = f"organisation:{organisation.id}"
@@ -43,11 +43,10 @@ def set_service_signer(*, actor: Actor, organisation: Organisation, enabled: boo
 
 
 def create_admin(*, actor: Actor, organisation: Organisation, username: str, name: str) -> Administrator:
-    """Make a user with a generated password who administers `organisation`.
+    """Create a user with a generated password, as an administrator of `organisation`.
 
-    The first administrator of a site that has none becomes the site's administrator as well and sees every
-    organisation in the admin; later ones see their own organisation only. Raises ServiceError 2040 when the
-    user name is taken.
+    If the coordinator has no superuser yet, this user becomes one and sees every organisation in the admin.
+    Later administrators see only their own organisation. Raises ServiceError 2040 if the username is taken.
     """
     password = secrets.token_urlsafe(18)
     with transaction.atomic():
@@ -60,9 +59,9 @@ def create_admin(*, actor: Actor, organisation: Organisation, username: str, nam
 def create_user(
     *, actor: Actor, username: str, password: str, staff: bool = False, site_admin: bool = False
 ) -> User:
-    """Make a user; staff may open the admin, a site administrator sees every organisation there.
+    """Create a user. `staff` grants access to the admin, and `site_admin` to every organisation in it.
 
-    Raises ServiceError 2040 when the user name is taken.
+    Raises ServiceError 2040 if the username is taken.
     """
     username = read_name(username, field="username", max_length=150)
     with transaction.atomic():
@@ -80,7 +79,7 @@ def create_user(
 
 
 def set_email(*, actor: Actor, user: User, email: str) -> User:
-    """Say where letters to the user go; "" for nowhere. Raises ServiceError 2006."""
+    """Set the user's e-mail address, or clear it with "". Raises ServiceError 2006 if it is invalid."""
     if email:
         try:
             validate_email(email)
@@ -94,9 +93,10 @@ def set_email(*, actor: Actor, user: User, email: str) -> User:
 
 
 def set_enabled(*, actor: Actor, user: User, enabled: bool) -> User:
-    """Let a user in, or out at once: sessions and API keys end with the next call that they make (A15).
+    """Enable or disable a user. A disabled user's sessions and API keys fail from their next request (A15).
 
-    The nodes that the user owns go on: they are the holders', and what they signed stands (tss flags them).
+    The user's nodes keep working, because the holders control them. What they have signed stays valid, and
+    `tss` flags them.
     """
     with transaction.atomic():
         User.objects.filter(pk=user.pk).update(is_active=enabled)
@@ -106,7 +106,7 @@ def set_enabled(*, actor: Actor, user: User, enabled: bool) -> User:
 
 
 def set_site_administrator(*, actor: Actor, user: User, enabled: bool) -> User:
-    """Let a user see every organisation's tables, or no longer. What organisations' roles allow stays."""
+    """Grant or revoke superuser access to all organisations' tables. Member roles are not affected."""
     with transaction.atomic():
         User.objects.filter(pk=user.pk).update(is_superuser=enabled)
         actor.did("user.site_administrator_set", f"user:{user.pk}", {"enabled": enabled})
@@ -117,7 +117,7 @@ def set_site_administrator(*, actor: Actor, user: User, enabled: bool) -> User:
 def add_member(
     *, actor: Actor, organisation: Organisation, user: AbstractBaseUser, role: str, name: str
 ) -> Member:
-    """Make a user a member of `organisation`. Raises ServiceError 2006, or 2040 when it is one already."""
+    """Add a user to `organisation`. Raises ServiceError 2006, or 2040 if the user is already a member."""
     name = read_name(name, field="name", max_length=100)
     _check_role(role)
     if not isinstance(user, get_user_model()):
@@ -135,7 +135,7 @@ def add_member(
 
 
 def change_role(*, actor: Actor, member: Member, role: str) -> Member:
-    """Give a member another role; API keys of the member lose what the new role does not allow at once."""
+    """Change a member's role. The member's API keys immediately lose the scopes that the new role lacks."""
     _check_role(role)
     with transaction.atomic():
         swapped = Member.objects.filter(pk=member.pk, role=member.role).update(role=role)

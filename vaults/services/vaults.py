@@ -1,4 +1,4 @@
-"""Projects and vaults."""
+"""Services for projects and vaults, and the vault lock."""
 
 import uuid
 from collections.abc import Mapping
@@ -23,7 +23,7 @@ _MAX_VAULT_NAME = 30
 def create_project(
     *, actor: Actor, organisation: Organisation, name: str, participants: int, threshold: int
 ) -> Project:
-    """Make a project of user-controlled wallets. Raises ServiceError 2003, 2006."""
+    """Create a project of user-controlled wallets. Raises ServiceError 2003 or 2006."""
     name = read_name(name, field="name", max_length=_MAX_PROJECT_NAME)
     check_scheme(participants, threshold)
     with transaction.atomic():
@@ -36,7 +36,7 @@ def create_project(
 
 
 def update_project(*, actor: Actor, project: Project, name: str) -> Project:
-    """Rename a project. Raises ServiceError 2003, 2006."""
+    """Rename a project. Raises ServiceError 2003 or 2006."""
     name = read_name(name, field="name", max_length=_MAX_PROJECT_NAME)
     with transaction.atomic():
         Project.objects.filter(pk=project.pk).update(name=name)
@@ -48,9 +48,10 @@ def update_project(*, actor: Actor, project: Project, name: str) -> Project:
 def create_vault(
     *, actor: Actor, organisation: Organisation, name: str, type: str, project: Project | None = None
 ) -> Vault:
-    """Make a vault with its first policy (R12).
+    """Create a vault with the default policy (R12).
 
-    project: required for a User-Controlled vault, ignored otherwise. Raises ServiceError 2003, 2006, 2040.
+    `project` is required for a User-Controlled vault and ignored otherwise. Raises ServiceError 2003, 2006 or
+    2040.
     """
     name = read_name(name, field="name", max_length=_MAX_VAULT_NAME)
     if type not in VaultType.values:
@@ -86,7 +87,7 @@ def create_vault(
 
 
 def update_vault(*, actor: Actor, vault: Vault, name: str) -> Vault:
-    """Rename a vault. Raises ServiceError 2003, 2006, 2040."""
+    """Rename a vault. Raises ServiceError 2003, 2006 or 2040."""
     name = read_name(name, field="name", max_length=_MAX_VAULT_NAME)
     with transaction.atomic():
         try:
@@ -102,10 +103,10 @@ def update_vault(*, actor: Actor, vault: Vault, name: str) -> Vault:
 
 
 def hold_vault(vault: Vault) -> None:
-    """Let no other transaction that holds the vault pass until the caller's ends.
+    """Lock the vault exclusively until the current transaction ends, and reload its policy.
 
-    What reads the vault's groups, policy or requests and then changes one of them because of the others
-    begins with this: an UPDATE locks its row on Postgres, and SQLite has one writer at a time anyway.
+    Call this first in any transaction that reads the vault's groups, policy or requests and then changes one
+    of them based on the others. On Postgres the UPDATE locks the row. SQLite allows only one writer anyway.
     """
     Vault.objects.filter(pk=vault.pk).update(type=F("type"))
     vault.refresh_from_db(fields=["policy"])
@@ -119,7 +120,10 @@ def holding_vault(vault_id: uuid.UUID) -> tuple[RawSql, ...]:
 
 
 def share_vault(vault: Vault) -> None:
-    """As `hold_vault` for callers that leave one another alone: only those that hold the vault wait."""
+    """Take a shared lock on the vault until the current transaction ends, and reload its policy.
+
+    Shared locks do not block each other. They conflict only with `hold_vault`.
+    """
     if not (sharing := sharing_vault(vault.pk)):
         vault.refresh_from_db(fields=["policy"])
         return
@@ -134,12 +138,12 @@ def sharing_vault(vault_id: uuid.UUID) -> tuple[RawSql, ...]:
 
 
 def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object]) -> Vault:
-    """Change rules of a vault that has no key yet; its KeyGen intent will name the result (R12).
+    """Change the policy of a vault that has no key yet. Its KeyGen intent will refer to the result (R12).
 
-    The caller holds the vault and has made sure that no request names the policy as it is. Raises
-    ServiceError 2006 naming the field; 2029 once there is a key.
+    The caller must have locked the vault and checked that no request refers to the current policy. Raises
+    ServiceError 2006 with the invalid field, or 2029 if the vault has a key.
     """
-    # Not `vault.root_keys`: what a list prefetched may be older than the vault's lock.
+    # `vault.root_keys` is not used, because it may have been prefetched before the vault was locked.
     if RootKey.objects.filter(vault=vault).exists():
         raise wrong_state("the vault has a key: make a PolicyChange request, which its Main group approves")
     policy = policies.amended(policies.current(vault), changes, predecessor=b"", path="")
@@ -153,13 +157,16 @@ def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object
 
 
 def mark_exported(vault: Vault) -> None:
-    """Somebody is about to get the vault's private keys, in the caller's transaction: for ever (R19)."""
+    """Permanently mark the vault's private keys as exported, in the caller's transaction (R19).
+
+    Call this before the keys are released.
+    """
     if RootKey.objects.filter(vault=vault, exported_at=None).update(exported_at=timezone.now()):
         announce_vault(Vault.objects.get(pk=vault.pk), "mpc_vaults.updated")
 
 
 def check_scheme(participants: int, threshold: int) -> None:
-    """2 <= threshold <= participants <= 100. Raises ServiceError 2006."""
+    """Raise ServiceError 2006 unless 2 <= threshold <= participants <= 100."""
     if not 2 <= participants <= MAX_PARTICIPANTS:
         raise invalid("participants", f"must be between 2 and {MAX_PARTICIPANTS}")
     if not 2 <= threshold <= participants:
@@ -171,13 +178,13 @@ def _taken(name: str) -> ServiceError:
 
 
 def announce_vault(vault: Vault, type: str) -> None:
-    """Event of a change of the vault, in its transaction."""
+    """Emit the webhook event `type` for the vault. Call this in the transaction that changes the vault."""
     data = {"data_type": "MPCVault", **representation.vault(vault)}
     outbox.emit(organisation_id=str(vault.organisation_id), type=type, data=data)
 
 
 def announce_policy(vault: Vault) -> None:
-    """Event of another policy, in the transaction of the change."""
+    """Emit the webhook event for a policy change. Call this in the transaction that changes the policy."""
     outbox.emit(
         organisation_id=str(vault.organisation_id),
         type="quorate.vault.policy_changed",

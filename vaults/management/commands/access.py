@@ -1,4 +1,4 @@
-"""manage.py access ACT ...: people, their roles and nodes, revoked keys, the service's own signer."""
+"""The `access` command, which manages users, roles, node owners, API keys and the service signer."""
 
 import secrets
 from collections.abc import Callable
@@ -24,36 +24,43 @@ class Command(BaseCommand):
     help = "Say who may do what: members and roles, owners of nodes, revoked keys, the service's own signer."
 
     def add_arguments(self, parser: CommandParser) -> None:
-        acts = parser.add_subparsers(dest="act", required=True)
-        add = acts.add_parser("add-member", help="a new user gets a password, printed once")
-        role = acts.add_parser("change-role")
-        for each in (add, role):
-            each.add_argument("--organisation", default="", help="its id (default: the only one)")
-            each.add_argument("--username", required=True)
-            each.add_argument("--role", choices=Role.values, required=True)
+        actions = parser.add_subparsers(dest="act", required=True)
+        add = actions.add_parser("add-member", help="a new user gets a password, printed once")
+        role = actions.add_parser("change-role")
+        for subparser in (add, role):
+            subparser.add_argument("--organisation", default="", help="its id (default: the only one)")
+            subparser.add_argument("--username", required=True)
+            subparser.add_argument("--role", choices=Role.values, required=True)
         add.add_argument("--name", required=True, help="how the member is shown")
-        email = acts.add_parser("set-email", help="where letters to the user go; without --email nowhere")
+        email = actions.add_parser("set-email", help="where letters to the user go; without --email nowhere")
         email.add_argument("--username", required=True)
         email.add_argument("--email", default="")
-        for act, what in (("disable-user", "ends sessions and API keys at once"), ("enable-user", "")):
-            acts.add_parser(act, help=what).add_argument("--username", required=True)
-        site = acts.add_parser("site-administrator", help="who sees the tables of every organisation")
-        site.add_argument("--username", required=True)
-        site.add_argument("--enabled", choices=("yes", "no"), required=True)
-        owner = acts.add_parser("own-node", help="without --owner the node belongs to nobody")
+        for action, help_text in (
+            ("disable-user", "ends sessions and API keys at once"),
+            ("enable-user", ""),
+        ):
+            actions.add_parser(action, help=help_text).add_argument("--username", required=True)
+        administrator = actions.add_parser(
+            "site-administrator", help="who sees the tables of every organisation"
+        )
+        administrator.add_argument("--username", required=True)
+        administrator.add_argument("--enabled", choices=("yes", "no"), required=True)
+        owner = actions.add_parser("own-node", help="without --owner the node belongs to nobody")
         owner.add_argument("--node", required=True, help="its id")
         owner.add_argument("--owner", help="user name of a member of the node's organisation")
-        revoke = acts.add_parser("revoke-key")
+        revoke = actions.add_parser("revoke-key")
         revoke.add_argument("--public-key", required=True)
-        response = acts.add_parser("response-key", help="with which key a client verifies the site's answers")
+        response = actions.add_parser(
+            "response-key", help="with which key a client verifies the site's answers"
+        )
         response.add_argument("--public-key", required=True, help="the API key's")
         response.add_argument("--response-key", required=True, help="hex, as the client has it")
-        service = acts.add_parser("service-signer", help="whether new groups may name it")
+        service = actions.add_parser("service-signer", help="whether new groups may name it")
         service.add_argument("--organisation", default="", help="its id (default: the only one)")
         service.add_argument("--enabled", choices=("yes", "no"), required=True)
 
     def handle(self, *args: Any, **options: Any) -> None:
-        acts: dict[str, Callable[[dict[str, Any]], dict[str, Any]]] = {
+        actions: dict[str, Callable[[dict[str, Any]], dict[str, Any]]] = {
             "add-member": _add_member,
             "change-role": _change_role,
             "set-email": _set_email,
@@ -66,7 +73,7 @@ class Command(BaseCommand):
             "service-signer": _service_signer,
         }
         with service_errors():
-            print_json(self.stdout, **acts[options["act"]](options))
+            print_json(self.stdout, **actions[options["act"]](options))
 
 
 def _add_member(options: dict[str, Any]) -> dict[str, Any]:
@@ -90,7 +97,8 @@ def _add_member(options: dict[str, Any]) -> dict[str, Any]:
 def _change_role(options: dict[str, Any]) -> dict[str, Any]:
     member = find_member(the_organisation(options["organisation"]), options["username"])
     services.change_role(actor=shell_actor(), member=member, role=options["role"])
-    # Another right, which a role does not take away.
+    # The `site_administrator` privilege is shown because it is separate: changing the role does not remove
+    # it.
     return {
         "member_id": str(member.id),
         "role": member.role,

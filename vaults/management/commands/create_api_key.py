@@ -1,4 +1,4 @@
-"""manage.py create_api_key --name NAME [--organisation ID] [--public-key HEX] [--scopes a,b] ..."""
+"""The `create_api_key` command, which registers a public key as an API key or generates a new key pair."""
 
 from datetime import timedelta
 from typing import Any
@@ -19,7 +19,7 @@ from vaults.models import KeyCurve
 from vaults.scopes import ALL_SCOPES
 from vaults.text import read_list
 
-# No date has a year above 9999.
+# The limit keeps the expiry date below the year 9999, the maximum of a datetime.
 _MAX_DAYS = 1_000_000
 
 

@@ -1,4 +1,4 @@
-"""manage.py create_enrolment_code [--organisation ID | --service] --name NAME [--owner USER]"""
+"""The `create_enrolment_code` command, which creates a single-use code for enrolling a signer node."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""manage.py create_organisation --name NAME --admin-username USER"""
+"""The `create_organisation` command, which creates an organisation and its first administrator."""
 
 from typing import Any
 

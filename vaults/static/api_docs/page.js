@@ -1,17 +1,17 @@
 "use strict";
 
-// Renders /v2/openapi.json. Text only ever becomes text nodes: nothing of the document is read as HTML.
+// Renders /v2/openapi.json. All text is inserted as text nodes, so nothing in the document is parsed as HTML.
 
 const METHODS = ["get", "post", "put", "delete", "patch"];
 
 function element(name, className, ...children) {
-  const made = document.createElement(name);
-  if (className) made.className = className;
-  made.append(...children);
-  return made;
+  const node = document.createElement(name);
+  if (className) node.className = className;
+  node.append(...children);
+  return node;
 }
 
-function plain(markdown) {
+function stripBackticks(markdown) {
   return (markdown || "").replaceAll("`", "");
 }
 
@@ -21,12 +21,12 @@ function resolve(api, node) {
 }
 
 function typeOf(api, schema, depth) {
-  // The schema as a JSON-like sketch; names of components stand for themselves below the first level.
+  // Return a JSON-like outline of the schema. Deeply nested components are shown only by their names.
   if (schema.$ref) {
     const name = schema.$ref.split("/").pop();
     return depth > 2 ? name : typeOf(api, resolve(api, schema), depth);
   }
-  if (schema.anyOf) return schema.anyOf.map((each) => typeOf(api, each, depth)).join(" | ");
+  if (schema.anyOf) return schema.anyOf.map((entry) => typeOf(api, entry, depth)).join(" | ");
   if (schema.enum) return schema.enum.map((value) => JSON.stringify(value)).join(" | ");
   if (schema.type === "array") return `[${typeOf(api, schema.items, depth)}]`;
   if (schema.type === "object" && schema.properties) {
@@ -53,11 +53,11 @@ function parametersTable(api, parameters) {
     cell.scope = "col";
     return cell;
   }));
-  const rows = parameters.map((each) => element("tr", "",
-    element("td", "", element("code", "", each.name), each.required ? " (required)" : ""),
-    element("td", "", each.in),
-    element("td", "", element("code", "", typeOf(api, each.schema, 0))),
-    element("td", "", plain(each.description))));
+  const rows = parameters.map((entry) => element("tr", "",
+    element("td", "", element("code", "", entry.name), entry.required ? " (required)" : ""),
+    element("td", "", entry.in),
+    element("td", "", element("code", "", typeOf(api, entry.schema, 0))),
+    element("td", "", stripBackticks(entry.description))));
   return element("table", "", head, ...rows);
 }
 
@@ -65,7 +65,7 @@ function operationDetails(api, path, method, shared, operation) {
   const label = element("span", `method ${method}`, method.toUpperCase());
   const details = element("details", "",
     element("summary", "", label, " ", element("code", "", path), ` ${operation.summary}`));
-  if (operation.description) details.append(element("p", "", plain(operation.description)));
+  if (operation.description) details.append(element("p", "", stripBackticks(operation.description)));
   const parameters = [...shared, ...(operation.parameters || [])];
   if (parameters.length) details.append(parametersTable(api, parameters));
   if (operation.requestBody) {
@@ -74,7 +74,7 @@ function operationDetails(api, path, method, shared, operation) {
   }
   for (const [status, reference] of Object.entries(operation.responses)) {
     const response = resolve(api, reference);
-    details.append(element("h3", "", `${status} `, element("small", "", plain(response.description))));
+    details.append(element("h3", "", `${status} `, element("small", "", stripBackticks(response.description))));
     const content = Object.values(response.content || {})[0];
     if (content && Number(status) < 300) details.append(element("pre", "", typeOf(api, content.schema, 0)));
   }
@@ -86,7 +86,7 @@ function show(api) {
   document.getElementById("version").textContent = api.info.version;
   const tags = new Map();
   for (const [path, item] of Object.entries(api.paths)) {
-    for (const method of METHODS.filter((each) => item[each])) {
+    for (const method of METHODS.filter((entry) => item[entry])) {
       const tag = item[method].tags[0];
       if (!tags.has(tag)) tags.set(tag, []);
       tags.get(tag).push(operationDetails(api, path, method, item.parameters || [], item[method]));
@@ -94,24 +94,24 @@ function show(api) {
   }
   const sections = [...tags].sort(([a], [b]) => a.localeCompare(b)).map(
     ([tag, operations]) => element("section", "", element("h2", "", tag), ...operations));
-  const intro = element("p", "intro", plain(api.info.description));
+  const intro = element("p", "intro", stripBackticks(api.info.description));
   document.getElementById("operations").replaceChildren(intro, ...sections);
 }
 
 function filter(words) {
   for (const section of document.querySelectorAll("section")) {
     const operations = [...section.querySelectorAll("details")];
-    for (const each of operations) each.hidden = !words.every((word) => each.dataset.text.includes(word));
-    section.hidden = operations.every((each) => each.hidden);
+    for (const entry of operations) entry.hidden = !words.every((word) => entry.dataset.text.includes(word));
+    section.hidden = operations.every((entry) => entry.hidden);
   }
 }
 
 async function main() {
   const search = document.getElementById("search");
   search.addEventListener("input", () => filter(search.value.toLowerCase().split(/\s+/).filter(Boolean)));
-  const answer = await fetch("/v2/openapi.json");
-  if (!answer.ok) throw new Error(`the document answers ${answer.status}`);
-  show(await answer.json());
+  const response = await fetch("/v2/openapi.json");
+  if (!response.ok) throw new Error(`the document answers ${response.status}`);
+  show(await response.json());
 }
 
 main().catch((error) => {
