@@ -63,12 +63,12 @@ def test_every_operation_says_what_it_takes_and_answers() -> None:
 
 def test_a_method_that_says_nothing_is_not_answered() -> None:
     class Undescribed(ApiView):
-        def answer_post(self, call: Call, **ids: str) -> Any:
+        def handle_post(self, call: Call, **ids: str) -> Any:
             raise NotImplementedError
 
     class Described(Undescribed):
         @Operation("webhook.edit", "Say more")
-        def answer_post(self, call: Call, **ids: str) -> Any:
+        def handle_post(self, call: Call, **ids: str) -> Any:
             raise NotImplementedError
 
     assert (Undescribed().allowed_methods, Described().allowed_methods) == ([], ["POST"])

@@ -78,7 +78,7 @@ def test_internal_error_tells_nothing_but_its_id(
     def crash(*_: Any, **__: Any) -> None:
         raise RuntimeError("the secret detail")
 
-    monkeypatch.setattr(views.ApiKeyInfoView, "answer_get", crash)
+    monkeypatch.setattr(views.ApiKeyInfoView, "handle_get", crash)
     monkeypatch.setattr(services, "create_vault", crash)
     body = {"name": "x", "vault_type": "Org-Controlled"}
     for reply in (

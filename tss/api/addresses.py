@@ -40,7 +40,7 @@ class AddressListView(ApiView):
             ),
         ),
     )
-    def answer_get(self, call: Call, **ids: str) -> AddressList:
+    def handle_get(self, call: Call, **ids: str) -> AddressList:
         vault = require_vault(call, ids["vault_id"])
         if not call.query("chain"):
             raise missing("chain")

@@ -24,7 +24,7 @@ _DELETION_WARNING = (
 
 class GroupDetailView(ApiView):
     @Operation("mpc_key_group.read", "Get a group", "Groups")
-    def answer_get(self, call: Call, **ids: str) -> KeyShareHolderGroup:
+    def handle_get(self, call: Call, **ids: str) -> KeyShareHolderGroup:
         return representation.group(require_group(call, ids))
 
     @Operation(
@@ -36,7 +36,7 @@ class GroupDetailView(ApiView):
             {"original_main_group_handling": choice(*_HANDLINGS), "accept_overlap": BOOLEAN},
         ),
     )
-    def answer_put(self, call: Call, **ids: str) -> responses.GroupPromotion:
+    def handle_put(self, call: Call, **ids: str) -> responses.GroupPromotion:
         group = require_group(call, ids)
         body = call.body()
         if body.text("update_key_share_holder_group_action") != _UPGRADE_ACTION:
@@ -55,7 +55,7 @@ class GroupDetailView(ApiView):
 
 class GroupDeleteView(ApiView):
     @Operation("mpc_key_group.delete", "Delete a group", "Groups", description=_DELETION_WARNING)
-    def answer_post(self, call: Call, **ids: str) -> responses.GroupDeletion:
+    def handle_post(self, call: Call, **ids: str) -> responses.GroupDeletion:
         group = groups.delete_group(actor=call.actor, group=require_group(call, ids))
         if group.status == GroupStatus.NEW:
             return {"submitted": True}
@@ -71,7 +71,7 @@ class HolderReplaceView(ApiView):
         "Groups",
         body=body_object({"new_tss_node_id": NODE_ID}),
     )
-    def answer_post(self, call: Call, **ids: str) -> responses.HolderReplacement:
+    def handle_post(self, call: Call, **ids: str) -> responses.HolderReplacement:
         group = require_group(call, ids)
         holder = selectors.get_member(group=group, tss_node_id=ids["tss_node_id"])
         new_node_id = call.body().text("new_tss_node_id")
@@ -90,7 +90,7 @@ class VaultBackupsView(ApiView):
     """The backup status: whether the keys would survive the loss of all nodes. Not part of Cobo's API."""
 
     @Operation("mpc_key_group.read", "Get the backup status of a vault's shares", "Groups")
-    def answer_get(self, call: Call, **ids: str) -> responses.VaultBackups:
+    def handle_get(self, call: Call, **ids: str) -> responses.VaultBackups:
         return backups.overview(require_vault(call, ids["vault_id"]))
 
 
@@ -98,11 +98,11 @@ class VaultPolicyView(ApiView):
     """A vault's policy, which can be set directly only until it has a key. Not part of Cobo's API."""
 
     @Operation("mpc_vault.read", "Get the current policy", "Vaults")
-    def answer_get(self, call: Call, **ids: str) -> Policy:
+    def handle_get(self, call: Call, **ids: str) -> Policy:
         return representation.policy(require_vault(call, ids["vault_id"]))
 
     @Operation("mpc_vault.update", "Set the first policy's rules", "Vaults", body=schemas.POLICY_CHANGES)
-    def answer_put(self, call: Call, **ids: str) -> Policy:
+    def handle_put(self, call: Call, **ids: str) -> Policy:
         vault = require_vault(call, ids["vault_id"])
         changes = call.body().fields()
         return representation.policy(groups.set_first_policy(actor=call.actor, vault=vault, changes=changes))

@@ -53,7 +53,7 @@ class VaultRequestListView(ApiView):
         return vault_queries(call.organisation, ids["vault_id"])
 
     @Operation(_READ_SCOPE, "List a vault's requests", "Requests", LIST_PARAMETERS)
-    def answer_get(self, call: Call, **ids: str) -> responses.RequestPage:
+    def handle_get(self, call: Call, **ids: str) -> responses.RequestPage:
         vault = require_vault(call, ids["vault_id"])
         rows = filters.apply_filters(selectors.requests(call.organisation).filter(vault=vault), call)
         return page_without_total(rows, call, shape=serialize_request, order=filters.parse_order(call))
@@ -65,7 +65,7 @@ class VaultRequestListView(ApiView):
         body=ref("NewRequest"),
         waits_until=_UNTIL_ENDED,
     )
-    def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
         vault = require_vault(call, ids["vault_id"])
         body = call.body()
         holders = body.parts("holders", _ReshareHolder, max_length=MAX_PARTICIPANTS)
@@ -114,7 +114,7 @@ class RequestListView(ApiView):
         (Parameter("vault_id", UUID, "Filter by vault"), *LIST_PARAMETERS),
         references_objects=True,
     )
-    def answer_get(self, call: Call, **ids: str) -> responses.RequestPage:
+    def handle_get(self, call: Call, **ids: str) -> responses.RequestPage:
         rows = selectors.requests(call.organisation)
         if vault_ids := filters.parse_uuids(call, "vault_id"):
             vaults = [get_vault(organisation=call.organisation, vault_id=str(id)) for id in vault_ids]
@@ -128,7 +128,7 @@ class RequestDetailView(ApiView):
     """A single request. A Sign request includes its signatures once they exist."""
 
     @Operation(_READ_SCOPE, "Get a request", "Requests", waits_until=_UNTIL_ENDED)
-    def answer_get(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_get(self, call: Call, **ids: str) -> responses.TSSRequest:
         request_id = ids["tss_request_id"]
         call.listen(end_key(request_id))
         with preload(*_queries(call, request_id)):
@@ -171,19 +171,19 @@ class ExportPackageView(ApiView):
     """The result of an Export, which the recipient's node opens with `export open`."""
 
     @Operation(_READ_SCOPE, "Get an Export's package, which only its recipient can open", "Requests")
-    def answer_get(self, call: Call, **ids: str) -> responses.ExportPackage:
+    def handle_get(self, call: Call, **ids: str) -> responses.ExportPackage:
         return dossier.export_package(_get_request(call, ids))
 
 
 class ExplanationView(ApiView):
     @Operation(_READ_SCOPE, "Explain a request's state and what to do next", "Requests")
-    def answer_get(self, call: Call, **ids: str) -> responses.Explanation:
+    def handle_get(self, call: Call, **ids: str) -> responses.Explanation:
         return explain.explain(_get_request(call, ids))
 
 
 class TimelineView(ApiView):
     @Operation(_READ_SCOPE, "List a request's events in order", "Requests")
-    def answer_get(self, call: Call, **ids: str) -> responses.Timeline:
+    def handle_get(self, call: Call, **ids: str) -> responses.Timeline:
         return timeline.timeline(_get_request(call, ids))
 
 
@@ -191,7 +191,7 @@ class IntentDossierView(ApiView):
     """The documents that the offline verifier needs (R3)."""
 
     @Operation(_READ_SCOPE, "Get the documents for the offline verifier", "Requests")
-    def answer_get(self, call: Call, **ids: str) -> responses.IntentDossier:
+    def handle_get(self, call: Call, **ids: str) -> responses.IntentDossier:
         return dossier.intent(_get_request(call, ids))
 
 
@@ -199,7 +199,7 @@ class ReceiptView(ApiView):
     """A receipt from which the offline verifier reports who approved which signature."""
 
     @Operation(_READ_SCOPE, "Get a receipt to verify approvals and signatures offline", "Requests")
-    def answer_get(self, call: Call, **ids: str) -> responses.Receipt:
+    def handle_get(self, call: Call, **ids: str) -> responses.Receipt:
         return dossier.receipt(_get_request(call, ids))
 
 
@@ -207,7 +207,7 @@ class ApprovalsView(ApiView):
     """The holders' decisions, exactly as they were signed."""
 
     @Operation(_READ_SCOPE, "List signed decisions and refusals", "Requests")
-    def answer_get(self, call: Call, **ids: str) -> responses.Approvals:
+    def handle_get(self, call: Call, **ids: str) -> responses.Approvals:
         return dossier.approvals(_get_request(call, ids))
 
 
@@ -215,19 +215,19 @@ class EvidenceView(ApiView):
     """Pairs of conflicting signed messages, which cannot both be honest (R22)."""
 
     @Operation(_READ_SCOPE, "List conflicting signed messages", "Requests")
-    def answer_get(self, call: Call, **ids: str) -> responses.Evidence:
+    def handle_get(self, call: Call, **ids: str) -> responses.Evidence:
         return dossier.evidence(_get_request(call, ids))
 
 
 class RequestCancelView(ApiView):
     @Operation("mpc_key_group.delete", "Cancel a request", "Requests")
-    def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
         return serialize_request(services.cancel_request(actor=call.actor, request=_get_request(call, ids)))
 
 
 class RequestRetryView(ApiView):
     @Operation("mpc_key_group.create", "Retry a failed request", "Requests")
-    def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
         return serialize_request(services.retry_request(actor=call.actor, request=_get_request(call, ids)))
 
 
@@ -237,7 +237,7 @@ class RequestReplaceView(ApiView):
     @Operation(
         "mpc_key_group.create", "Speed up or cancel a stuck payment", "Requests", body=ref("Replacement")
     )
-    def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
         body = call.body()
         external_id = _parse_external_id(body)
         replacement = services.replace_request(

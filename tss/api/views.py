@@ -29,7 +29,7 @@ class CompatibleRequestListView(ApiView):
             *PAGE_PARAMETERS,
         ),
     )
-    def answer_get(self, call: Call, **ids: str) -> Page[responses.TSSRequest]:
+    def handle_get(self, call: Call, **ids: str) -> Page[responses.TSSRequest]:
         vault = require_vault(call, ids["vault_id"])
         group_id = call.query("key_share_holder_group_id")
         if not group_id:
@@ -41,7 +41,7 @@ class CompatibleRequestListView(ApiView):
         return page(rows, call, total=selectors.number_of_group(group.id), shape=serialize_request)
 
     @Operation("mpc_key_group.create", "Create a TSS request", "TSS requests", body=ref("NewTSSRequest"))
-    def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
         vault = require_vault(call, ids["vault_id"])
         body = call.body()
         type = body.text("type")
@@ -63,13 +63,13 @@ class CompatibleRequestListView(ApiView):
 
 class CompatibleRequestDetailView(ApiView):
     @Operation("mpc_key_group.read", "Get a TSS request", "TSS requests")
-    def answer_get(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_get(self, call: Call, **ids: str) -> responses.TSSRequest:
         return serialize_request(_get_request(call, ids))
 
 
 class CompatibleRequestCancelView(ApiView):
     @Operation("mpc_key_group.delete", "Cancel a TSS request", "TSS requests")
-    def answer_post(self, call: Call, **ids: str) -> responses.TSSRequest:
+    def handle_post(self, call: Call, **ids: str) -> responses.TSSRequest:
         cancelled = services.cancel_request(actor=call.actor, request=_get_request(call, ids))
         # Cobo responds to a cancellation with Success. `state` and every later read show the real status.
         return {**serialize_request(cancelled), "status": "Success"}

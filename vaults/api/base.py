@@ -106,7 +106,7 @@ class Call:
 class ApiView(OperationsMixin, APIView):
     """The base class of /v2 endpoints.
 
-    Subclasses implement `answer_get`, `answer_post` or `answer_put`, each decorated with an `Operation`. A
+    Subclasses implement `handle_get`, `handle_post` or `handle_put`, each decorated with an `Operation`. A
     POST or PUT runs only once per signature, in one transaction that also stores its response.
     """
 
@@ -157,7 +157,7 @@ class ApiView(OperationsMixin, APIView):
         """Check the scope, call the handler for the HTTP method and serialize its result."""
         self.check_permissions(request)
         method = self._method(request)
-        handler = getattr(self, f"answer_{method.lower()}")
+        handler = getattr(self, f"handle_{method.lower()}")
         return Answer.of(STATUS[method], handler(Call(request), **ids))
 
     @staticmethod

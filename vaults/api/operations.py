@@ -66,7 +66,7 @@ class OperationsMixin:
         super().__init_subclass__(**options)
         decorated = {name: getattr(method, "operation", None) for name, method in vars(cls).items()}
         cls.operations = {
-            name.removeprefix("answer_").upper(): operation
+            name.removeprefix("handle_").upper(): operation
             for name, operation in decorated.items()
             if isinstance(operation, Operation)
         }

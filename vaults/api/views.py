@@ -16,13 +16,13 @@ _MAX_GROUP_IDS = 50
 
 class ProjectListView(ApiView):
     @Operation("mpc_project.read", "List projects", "Projects", PAGE_PARAMETERS)
-    def answer_get(self, request: Call, **ids: str) -> responses.Page[responses.Project]:
+    def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.Project]:
         total = counts.total(selectors.projects_scope(request.organisation.id))
         rows = selectors.projects(organisation=request.organisation)
         return page(rows, request, total=total, shape=representation.project)
 
     @Operation("mpc_project.create", "Create a project", "Projects", body=ref("NewProject"))
-    def answer_post(self, request: Call, **ids: str) -> responses.Project:
+    def handle_post(self, request: Call, **ids: str) -> responses.Project:
         body = request.body()
         project = services.create_project(
             actor=request.actor,
@@ -36,11 +36,11 @@ class ProjectListView(ApiView):
 
 class ProjectDetailView(ApiView):
     @Operation("mpc_project.read", "Get a project", "Projects")
-    def answer_get(self, request: Call, **ids: str) -> responses.Project:
+    def handle_get(self, request: Call, **ids: str) -> responses.Project:
         return representation.project(_get_project(request, ids["project_id"]))
 
     @Operation("mpc_project.update", "Rename a project", "Projects", body=ref("ProjectName"))
-    def answer_put(self, request: Call, **ids: str) -> responses.Project:
+    def handle_put(self, request: Call, **ids: str) -> responses.Project:
         project = _get_project(request, ids["project_id"])
         name = request.body().text("name")
         return representation.project(
@@ -60,7 +60,7 @@ class VaultListView(ApiView):
         ),
         references_objects=True,
     )
-    def answer_get(self, request: Call, **ids: str) -> responses.Page[responses.Vault]:
+    def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.Vault]:
         types = request.choices("vault_type", VaultType.values)
         if not types:
             raise missing("vault_type")
@@ -71,7 +71,7 @@ class VaultListView(ApiView):
         return page(rows, request, total=sum(map(counts.total, scopes)), shape=representation.vault)
 
     @Operation("mpc_vault.create", "Create a vault", "Vaults", body=ref("NewVault"), references_objects=True)
-    def answer_post(self, request: Call, **ids: str) -> responses.Vault:
+    def handle_post(self, request: Call, **ids: str) -> responses.Vault:
         body = request.body()
         type = body.text("vault_type")
         user_controlled = type == VaultType.USER_CONTROLLED
@@ -87,11 +87,11 @@ class VaultListView(ApiView):
 
 class VaultDetailView(ApiView):
     @Operation("mpc_vault.read", "Get a vault", "Vaults")
-    def answer_get(self, request: Call, **ids: str) -> responses.Vault:
+    def handle_get(self, request: Call, **ids: str) -> responses.Vault:
         return representation.vault(require_vault(request, ids["vault_id"]))
 
     @Operation("mpc_vault.update", "Rename a vault", "Vaults", body=ref("VaultName"))
-    def answer_put(self, request: Call, **ids: str) -> responses.Vault:
+    def handle_put(self, request: Call, **ids: str) -> responses.Vault:
         vault = require_vault(request, ids["vault_id"])
         name = request.body().text("name")
         return representation.vault(services.update_vault(actor=request.actor, vault=vault, name=name))
@@ -101,7 +101,7 @@ class ServiceSignerListView(ApiView):
     """The service signers. As in Cobo's API, the response is a plain array."""
 
     @Operation(None, "List the service signers", "Groups")
-    def answer_get(self, request: Call, **ids: str) -> list[responses.KeyShareHolder]:
+    def handle_get(self, request: Call, **ids: str) -> list[responses.KeyShareHolder]:
         nodes = selectors.service_nodes(organisation=request.organisation)
         return [representation.service_holder(node) for node in nodes]
 
@@ -116,7 +116,7 @@ class GroupListView(ApiView):
             *PAGE_PARAMETERS,
         ),
     )
-    def answer_get(self, request: Call, **ids: str) -> responses.Page[responses.KeyShareHolderGroup]:
+    def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.KeyShareHolderGroup]:
         vault = require_vault(request, ids["vault_id"])
         types = request.choices("key_share_holder_group_type", GroupType.values)
         total = sum(counts.total(selectors.groups_scope(vault.id, type)) for type in types or (None,))
@@ -125,7 +125,7 @@ class GroupListView(ApiView):
         )
 
     @Operation("mpc_key_group.create", "Create a group", "Groups", body=ref("NewKeyShareHolderGroup"))
-    def answer_post(self, request: Call, **ids: str) -> responses.MadeKeyShareHolderGroup:
+    def handle_post(self, request: Call, **ids: str) -> responses.MadeKeyShareHolderGroup:
         vault = require_vault(request, ids["vault_id"])
         body = request.body()
         group = services.create_group(
@@ -153,7 +153,7 @@ class RefreshScheduleView(ApiView):
         "Groups",
         body=body_object({"every_days": nullable({"type": "integer", "minimum": 1, "maximum": 365})}),
     )
-    def answer_put(self, request: Call, **ids: str) -> responses.KeyShareHolderGroup:
+    def handle_put(self, request: Call, **ids: str) -> responses.KeyShareHolderGroup:
         group = require_group(request, ids)
         body = request.body()
         # Here null means "never", so it is not treated as a missing field.
@@ -177,7 +177,7 @@ class HolderListView(ApiView):
             *PAGE_PARAMETERS,
         ),
     )
-    def answer_get(self, request: Call, **ids: str) -> responses.Page[responses.KeyShareHolder]:
+    def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.KeyShareHolder]:
         vault = require_vault(request, ids["vault_id"])
         text = ",".join(request.queries("key_share_holder_group_ids"))
         groups = _parse_groups(vault, text) if text else None
@@ -188,14 +188,14 @@ class HolderListView(ApiView):
 
 class HolderDetailView(ApiView):
     @Operation("mpc_key_group.read", "Get a holder by node id", "Groups")
-    def answer_get(self, request: Call, **ids: str) -> responses.KeyShareHolder:
+    def handle_get(self, request: Call, **ids: str) -> responses.KeyShareHolder:
         vault = require_vault(request, ids["vault_id"])
         return representation.holder(selectors.get_holder(vault=vault, tss_node_id=ids["tss_node_id"]))
 
 
 class ApiKeyInfoView(ApiView):
     @Operation("api_key.read", "Get the client's own API key", "Own key")
-    def answer_get(self, request: Call, **ids: str) -> responses.ApiKey:
+    def handle_get(self, request: Call, **ids: str) -> responses.ApiKey:
         return representation.api_key(request.credential.api_key)
 
 

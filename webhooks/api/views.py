@@ -29,7 +29,7 @@ class EndpointListView(ApiView):
             *PAGE_PARAMETERS,
         ),
     )
-    def answer_get(self, call: Call, **ids: str) -> Page[responses.WebhookEndpoint]:
+    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookEndpoint]:
         rows = selectors.endpoints(
             organisation=call.organisation,
             statuses=_parse_statuses(call, EndpointStatus.values),
@@ -44,7 +44,7 @@ class EndpointListView(ApiView):
         body=ref("NewWebhookEndpoint"),
         description="The URL must start with https:// and resolve to a public address.",
     )
-    def answer_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+    def handle_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
         body = call.body()
         endpoint = services.create_endpoint(
             actor=call.actor,
@@ -58,11 +58,11 @@ class EndpointListView(ApiView):
 
 class EndpointDetailView(ApiView):
     @Operation("webhook.read", "Get a webhook endpoint", _TAG)
-    def answer_get(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+    def handle_get(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
         return representation.endpoint(_get_endpoint(call, ids))
 
     @Operation("webhook.edit", "Update a webhook endpoint", _TAG, body=ref("WebhookEndpointChange"))
-    def answer_put(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+    def handle_put(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
         endpoint = _get_endpoint(call, ids)
         body = call.body()
         fields = body.fields()
@@ -84,7 +84,7 @@ class EndpointSecretView(ApiView):
     """
 
     @Operation("webhook.edit", "Get the keys that verify deliveries", _TAG)
-    def answer_get(self, call: Call, **ids: str) -> responses.WebhookSecret:
+    def handle_get(self, call: Call, **ids: str) -> responses.WebhookSecret:
         endpoint = _get_endpoint(call, ids)
         current, *previous = signing.valid_secrets(endpoint, timezone.now())
         result: responses.WebhookSecret = {
@@ -103,7 +103,7 @@ class RotateSecretView(ApiView):
     @Operation(
         "webhook.edit", "Rotate an endpoint's secrets", _TAG, body=ref("WebhookRotation"), body_required=False
     )
-    def answer_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+    def handle_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
         endpoint = _get_endpoint(call, ids)
         hours = call.optional_body().optional_integer("overlap_hours")
         rotated = services.rotate_secret(
@@ -118,7 +118,7 @@ class ResendSinceView(ApiView):
     """Redelivery of all events that an endpoint missed in a period. Not part of Cobo's API."""
 
     @Operation("webhook.resend", "Resend the events missed in a period", _TAG, body=ref("WebhookReplay"))
-    def answer_post(self, call: Call, **ids: str) -> responses.ResendResult:
+    def handle_post(self, call: Call, **ids: str) -> responses.ResendResult:
         endpoint = _get_endpoint(call, ids)
         body = call.body()
         until = body.optional_integer("until")
@@ -143,7 +143,7 @@ class EventListView(ApiView):
             *PAGE_PARAMETERS,
         ),
     )
-    def answer_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
+    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
         rows = selectors.deliveries(
             endpoint=_get_endpoint(call, ids),
             statuses=_parse_statuses(call, DeliveryStatus.values),
@@ -154,20 +154,20 @@ class EventListView(ApiView):
 
 class EventDetailView(ApiView):
     @Operation("webhook.read", "Get an event of an endpoint", _TAG)
-    def answer_get(self, call: Call, **ids: str) -> responses.WebhookEvent:
+    def handle_get(self, call: Call, **ids: str) -> responses.WebhookEvent:
         return representation.event(_get_delivery(call, ids))
 
 
 class AttemptListView(ApiView):
     @Operation("webhook.read", "List an event's delivery attempts", _TAG, PAGE_PARAMETERS)
-    def answer_get(self, call: Call, **ids: str) -> Page[responses.WebhookAttempt]:
+    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookAttempt]:
         rows = selectors.attempts(_get_delivery(call, ids))
         return page(rows, call, total=selectors.total(rows), shape=representation.attempt)
 
 
 class EventRetryView(ApiView):
     @Operation("webhook.resend", "Retry an undelivered event", _TAG)
-    def answer_post(self, call: Call, **ids: str) -> responses.RetryResult:
+    def handle_post(self, call: Call, **ids: str) -> responses.RetryResult:
         services.resend(actor=call.actor, delivery=_get_delivery(call, ids))
         return {"retried": True}
 
@@ -176,7 +176,7 @@ class EventResendView(ApiView):
     """Redelivery of one event, even if it was already delivered. Not part of Cobo's API."""
 
     @Operation("webhook.resend", "Resend an event", _TAG)
-    def answer_post(self, call: Call, **ids: str) -> responses.WebhookEvent:
+    def handle_post(self, call: Call, **ids: str) -> responses.WebhookEvent:
         delivery = services.resend(actor=call.actor, delivery=_get_delivery(call, ids), delivered=True)
         return representation.event(delivery)
 
@@ -190,14 +190,14 @@ class EventTypeListView(ApiView):
         _TAG,
         (Parameter("native", choice("true", "false"), "Include the types that Cobo does not have"),),
     )
-    def answer_get(self, call: Call, **ids: str) -> responses.WebhookDefinitions:
+    def handle_get(self, call: Call, **ids: str) -> responses.WebhookDefinitions:
         types = ALL if call.query("native") == "true" else COMPATIBLE
         return [{"event_type": type, "description": text} for type, text in types.items()]
 
 
 class TestEventView(ApiView):
     @Operation("webhook.edit", "Send a test event", _TAG, body=ref("WebhookTest"))
-    def answer_post(self, call: Call, **ids: str) -> responses.TriggerResult:
+    def handle_post(self, call: Call, **ids: str) -> responses.TriggerResult:
         body = call.body()
         services.send_test(
             actor=call.actor,
@@ -212,7 +212,7 @@ class CallbackMessageListView(ApiView):
     """An empty list of callback messages, because Quorate has no API callbacks (docs/api.md)."""
 
     @Operation("callback.read", "List API callback messages (always empty)", _TAG)
-    def answer_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
+    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
         return {"data": [], "pagination": {"before": "", "after": "", "total_count": 0}}
 
 
