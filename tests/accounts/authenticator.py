@@ -1,4 +1,4 @@
-"""An authenticator in software: real keys, registrations and assertions, and what a hostile one would do."""
+"""A software WebAuthn authenticator with real keys. It makes valid and deliberately invalid responses."""
 
 import json
 import secrets
@@ -30,13 +30,14 @@ def base64url(data: bytes) -> str:
 
 @cache
 def _rsa_key(seed: bytes) -> rsa.RSAPrivateKey:
-    # Not made of the seed: one takes a tenth of a second, and a test wants to know it again.
+    # The key is not derived from the seed. It is cached because generating it takes 0.1 s and a test needs
+    # the same key again.
     return rsa.generate_private_key(RSA_EXPONENT, 2048)
 
 
 @dataclass
 class Authenticator:
-    """One passkey. Keyword arguments of its acts replace what an honest one would say."""
+    """One passkey. Keyword arguments of its methods override the values that an honest one would send."""
 
     algorithm: str = ES256
     origin: str = ORIGIN
@@ -75,10 +76,10 @@ class Authenticator:
         }
         return Credential(**(fields | changes))
 
-    # what a browser hands on
+    # The responses that a browser passes to the page.
 
     def register(self, options: dict[str, Any], **changes: Any) -> dict[str, Any]:
-        """The answer to navigator.credentials.create(options), as JSON."""
+        """Return the result of navigator.credentials.create(options), as JSON."""
         public_key = options["publicKey"]
         cose = {
             EDDSA: lambda: EdDSA({1: 1, 3: -8, -1: 6, -2: self.public_key}),
@@ -94,7 +95,7 @@ class Authenticator:
         return self._answer(answer)
 
     def get(self, options: dict[str, Any], **changes: Any) -> dict[str, Any]:
-        """The answer to navigator.credentials.get(options), as JSON."""
+        """Return the result of navigator.credentials.get(options), as JSON."""
         data, client_data, signature = self.assertion(options["publicKey"]["challenge"], **changes)
         return self._answer(
             {
@@ -105,7 +106,7 @@ class Authenticator:
         )
 
     def assertion(self, encoded_challenge: str, **changes: Any) -> tuple[bytes, bytes, bytes]:
-        """Authenticator data, client data and signature."""
+        """Return the authenticator data, the client data and the signature."""
         data = self._authenticator_data(**changes)
         client_data = self._client_data("webauthn.get", encoded_challenge, **changes)
         return data, client_data, self.sign(data + sha256(client_data).digest())
@@ -143,7 +144,7 @@ class Authenticator:
         return sha256(rp_id.encode()).digest() + bytes([flags]) + counter.to_bytes(4, "big")
 
     def _client_data(self, ceremony: str, encoded_challenge: str, **changes: Any) -> bytes:
-        # An older browser leaves out what is None here.
+        # A field that is None is omitted, as an older browser would omit it.
         said = {
             "type": changes.get("type", ceremony),
             "challenge": changes.get("challenge", encoded_challenge),

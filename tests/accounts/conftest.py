@@ -1,4 +1,4 @@
-"""A person who owns a holder, a passkey on its card, and a browser that is logged in."""
+"""Fixtures for account tests: a user who owns a node, has a passkey on its card and is logged in."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -22,7 +22,7 @@ PASSWORD = "a long enough password"
 
 @dataclass
 class Person:
-    """client: a browser, which insists on CSRF tokens."""
+    """A member with a passkey and a test client that enforces CSRF tokens."""
 
     member: Member
     device: Authenticator
@@ -33,13 +33,13 @@ class Person:
         return User.objects.get(pk=self.member.user_id)
 
     def token(self) -> str:
-        """The CSRF token of this browser."""
+        """Return the CSRF token of this client."""
         if "csrftoken" not in self.client.cookies:
             self.client.get("/account/login")
         return self.client.cookies["csrftoken"].value
 
     def call(self, url: str, body: object, **headers: str) -> tuple[int, dict[str, Any]]:
-        """A JSON call as the pages' scripts make it."""
+        """Send a JSON request as the pages' scripts do, and return the status and the body."""
         sent = {"X-CSRFToken": self.token(), **headers}
         response = self.client.post(url, body, content_type="application/json", headers=sent)
         return response.status_code, response.json()
@@ -57,7 +57,7 @@ class Person:
 
 
 def enter(site: Site, name: str, holder: Signer | None = None, role: str = "approver") -> Person:
-    """A new person, let in by a recovery code."""
+    """Create a user and log them in with a recovery code."""
     person = Person(member(site, name, role), Authenticator(), Client(enforce_csrf_checks=True))
     if holder is not None:
         own(person.member, holder)
@@ -69,7 +69,7 @@ def enter(site: Site, name: str, holder: Signer | None = None, role: str = "appr
 
 @pytest.fixture(autouse=True)
 def _a_known_site(settings: Settings) -> None:
-    """The authenticators' site, whatever the settings; rationing and rates are per process, tests are not."""
+    """Use the authenticator's origin, and reset throttling and rate limits, which outlive a test."""
     settings.WEBAUTHN_RP_ID, settings.WEBAUTHN_ORIGINS = RP_ID, [ORIGIN]
     settings.QUORATE = settings.QUORATE | {"PAGE_RATE": 0}
     rationing.forget()
@@ -102,7 +102,7 @@ def site(_made: tuple[Site, Member | None, Authenticator]) -> Site:
 
 @pytest.fixture
 def alice(_made: tuple[Site, Member, Authenticator]) -> Person:
-    """Owns Holder A, whose votes need her passkey; logged in with it."""
+    """The owner of Holder A, whose votes need her passkey. She is logged in with that passkey."""
     person = Person(_made[1], _made[2], Client(enforce_csrf_checks=True))
     assert person.log_in()[0] == 200
     return person

@@ -1,4 +1,4 @@
-"""Coming in: passkeys, passwords with codes, recovery, and what guessing costs."""
+"""Login with passkeys, with a password and TOTP, and by recovery code; and the limits on guessing."""
 
 import time
 from dataclasses import replace
@@ -35,7 +35,7 @@ def with_password(person: Person, code: str, password: str = PASSWORD, browser: 
 
 
 def set_up_codes(person: Person) -> pyotp.TOTP:
-    """Through the page; the next time step's code is still unused."""
+    """Set up TOTP through its page. The code of the next time step is still unused afterwards."""
     token = person.token()
     page = person.client.post("/account/totp", {"act": "begin", "csrfmiddlewaretoken": token})
     totp = pyotp.TOTP(page.context["secret"])

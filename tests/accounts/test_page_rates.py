@@ -1,4 +1,4 @@
-"""How fast people may ask for pages: each by themselves, and before the login each address."""
+"""The rate limit of pages: per user, and per IP address before the login."""
 
 import pytest
 from django.conf import LazySettings
@@ -11,7 +11,7 @@ pytestmark = [pytest.mark.embedded, pytest.mark.usefixtures("own_rates")]
 
 
 def use_up(name: str, settings: LazySettings) -> None:
-    """Switch the limit on, with nothing left for `name`."""
+    """Switch the rate limit on and exhaust it for `name`."""
     settings.QUORATE = settings.QUORATE | {"PAGE_RATE": 1, "PAGE_BURST": 50}
     use_up_rate(f"pages:{name}", settings)
 

@@ -1,4 +1,4 @@
-"""Changing a password: the one page for it, and what it asks."""
+"""The page that changes a password, and its validation."""
 
 import pytest
 from django.contrib.auth.models import User

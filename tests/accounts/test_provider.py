@@ -1,4 +1,4 @@
-"""Logging in with the organisation's own provider, against one that runs beside the tests."""
+"""Single sign-on (OpenID Connect), against a mock identity provider on loopback."""
 
 import time
 from collections.abc import Iterator
@@ -57,7 +57,7 @@ def register(issuer: str, email: str, **claims: Any) -> None:
 
 
 def enter(client: Client, email: str = EMAIL) -> Any:
-    """From our login page to the provider's, and back; the answer to the last step."""
+    """Go from the login page to the identity provider and back, and return the last response."""
     assert "Log in with Acme" in client.get("/account/login").content.decode()
     away = client.get("/account/provider?next=/admin/inbox/")
     assert away.status_code == 302, away.content
@@ -157,7 +157,7 @@ def logout_token(issuer: str, **changes: Any) -> str:
 
 
 def storage() -> Storage:
-    """The running provider's."""
+    """Return the storage of the running identity provider."""
     import gc
 
     return next(each for each in gc.get_objects() if isinstance(each, Storage))

@@ -1,4 +1,4 @@
-"""A real node, its holder's passkey and the coordinator: from the card to the vote that the node follows."""
+"""Passkey votes with a real node: from adding the passkey to its card to the vote that the node accepts."""
 
 import re
 from collections.abc import Iterator
@@ -35,7 +35,7 @@ INVOICE = Batch("ed25519", "none", (BatchItem(b"Invoice 17"),))
 
 @pytest.fixture
 def node(site: Site, tmp_path: Path) -> Iterator[Node]:
-    """Enrolled, and has pinned the site's other signers."""
+    """An enrolled node that has pinned the other signers."""
     store = open_store(tmp_path / "node")
     create_node(store, SECRET, "api", CHEAP)
     (tmp_path / "node" / "policy.toml").write_text(ASK_POLICY)
@@ -55,7 +55,7 @@ def node(site: Site, tmp_path: Path) -> Iterator[Node]:
 
 
 def _asked(site: Site, node: Node) -> tuple[Person, TssRequest]:
-    """The node's owner, whose passkey is on its card, and a KeyGen that asks both."""
+    """Create the node's owner, whose passkey is on its card, and a KeyGen that needs both their approvals."""
     own_id = node.identity.node_id
     alice: Person = enter(site, "alice")
     vaults.assign_node_owner(actor=SYSTEM, node=NodeRow.objects.get(pk=own_id), owner=alice.member)

@@ -1,4 +1,4 @@
-"""Votes through the calls of a request's page: who, with what, how fresh (P01-P11, P16-P18, A15, T10)."""
+"""Passkey votes on a request's page: who may vote, with what, and when (P01-P11, P16-P18, A15, T10)."""
 
 import time
 from datetime import timedelta
@@ -33,7 +33,7 @@ def ask(person: Person, request: TssRequest, decision: str = "approve", **more: 
 def vote(
     person: Person, request: TssRequest, decision: str = "approve", reason: str = "", **changes: Any
 ) -> tuple[int, Any]:
-    """As vote.js does; `changes` are the authenticator's, or those of the call's body."""
+    """Vote as vote.js does. `changes` override fields of the assertion or of the request body."""
     status, options = ask(person, request, decision, reason=reason)
     if status != 200:
         return status, options

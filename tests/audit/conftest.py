@@ -1,4 +1,4 @@
-"""Fixtures that other tests have too."""
+"""Fixtures that the audit tests share with other folders."""
 
 from tests.config.conftest import look_each_time
 from tests.tss.conftest import site

@@ -1,4 +1,4 @@
-"""The audit log: written with the act or not at all, and any change shows."""
+"""The audit log: an event is committed together with its change, and any later edit is detected."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""T10: while the audit log cannot be written, nothing that belongs into it happens, and readiness is red."""
+"""T10: while the audit log cannot be written, no audited change happens and the readiness check fails."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -31,7 +31,7 @@ _ALLOW = {
 
 @contextmanager
 def unwritable() -> Iterator[None]:
-    """Every insert into the log fails in the database itself."""
+    """Make every insert into the audit log fail in the database."""
     with connection.cursor() as cursor:
         for statement in _REFUSE[connection.vendor]:
             cursor.execute(statement)

@@ -1,4 +1,4 @@
-"""C23: every service that changes something stands in the audit log, and so do denials."""
+"""C23: every service that changes something writes an audit event, and so does every denial."""
 
 import asyncio
 import inspect
@@ -77,7 +77,7 @@ NO_ACT = {
 
 
 class Book:
-    """Calls services and notes what each wrote."""
+    """A recorder that calls services and notes the audit events that each one writes."""
 
     def __init__(self) -> None:
         self.acts: dict[str, list[str]] = {}

@@ -1,4 +1,4 @@
-"""T10 on Postgres: a table that somebody holds locked is as good as none, and /readyz says so in time."""
+"""T10 on Postgres: a locked audit table counts as unavailable, and /readyz reports it without hanging."""
 
 import psycopg
 import pytest

@@ -1,4 +1,4 @@
-"""What the log says of one request costs the same however long the log is."""
+"""Reading the audit events of one request costs the same however long the log is."""
 
 import pytest
 from django.db import connection

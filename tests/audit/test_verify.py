@@ -1,4 +1,4 @@
-"""D07: whatever is done to the rows of the audit log, `manage.py audit verify` names the first bad one."""
+"""D07: after any tampering with the audit log, `manage.py audit verify` names the first bad row."""
 
 import json
 from collections.abc import Callable
@@ -40,7 +40,7 @@ def command(*arguments: str) -> str:
 
 
 def rewrite_from(sequence: int, **change: Any) -> None:
-    """Change a row and make every hash behind it right again, as somebody who owns the database can."""
+    """Change a row and recompute all later hashes, as somebody with access to the database can."""
     AuditRow.objects.filter(sequence=sequence).update(**change)
     before = AuditRow.objects.filter(sequence=sequence - 1).first()
     previous = before.hash if before else GENESIS
@@ -55,7 +55,7 @@ def edit() -> None:
 
 
 def rewrite() -> None:
-    """The row is right by itself; the next one follows another."""
+    """Change a row and its own hash, so that only the link from the next row is broken."""
     row = AuditRow.objects.get(sequence=4)
     row.subject = "thing:else"
     row.hash = audit.row_hash(row)

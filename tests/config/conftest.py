@@ -1,4 +1,4 @@
-"""Fixtures that the tests of vaults and of the workflow have too."""
+"""Fixtures for the tests of config/, most of them shared with the tests of vaults/ and tss/."""
 
 from collections.abc import Iterator
 
@@ -14,7 +14,7 @@ __all__ = ["documented_parameters", "other", "service_node", "site", "tenant"]
 
 @pytest.fixture(autouse=True)
 def look_each_time(settings: Settings) -> Iterator[None]:
-    """No answer of /readyz is kept: tests share a process."""
+    """Switch off the cache of /readyz, because tests share a process."""
     settings.QUORATE = settings.QUORATE | {"READINESS_S": -1}
     yield
     readiness.forget()

@@ -1,4 +1,4 @@
-"""The admin shows every model and changes none."""
+"""The Django admin lists every model and is read-only."""
 
 from typing import Any
 
@@ -93,7 +93,7 @@ def test_an_organisations_admin_sees_its_own_rows_only(tenant: Tenant, other: Te
 
 
 def member(tenant: Tenant, username: str, role: str) -> tuple[Browser, Member]:
-    """As `access add-member` makes one."""
+    """Create a member as `access add-member` does."""
     user = services.create_user(actor=ACTOR, username=username, password="a long password")
     made = services.add_member(
         actor=ACTOR, organisation=tenant.organisation, user=user, role=role, name=username.title()

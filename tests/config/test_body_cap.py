@@ -1,4 +1,4 @@
-"""A06 at the socket: a body above the cap is answered without being read."""
+"""A06 on a real socket: a request body above the size limit is rejected without being read."""
 
 import json
 import resource

@@ -1,4 +1,6 @@
-"""The worker in a thread of the web process does the whole work of a first run, and stops with it."""
+"""The embedded worker, a thread of the web process, does all the work of a first run and stops with the
+process.
+"""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""GET /v2/events/stream: own events only, each signed, resumed without loss, bounded, and ended in time."""
+"""GET /v2/events/stream: tenant isolation, event signatures, resuming without loss, size and time limits."""
 
 import asyncio
 import json
@@ -86,7 +86,7 @@ def opened(
 
 @asynccontextmanager
 async def streaming(call: SignedCall, headers: dict[str, str]) -> AsyncIterator[Stream]:
-    """A call whose answer is read while it comes."""
+    """Send a request whose response is read as it arrives."""
     stream, gone = Stream(), asyncio.Event()
     task = asyncio.create_task(application(scope(call, headers), receiver(gone), stream.put))
     try:

@@ -1,5 +1,8 @@
-"""Who is let in to each path of the site that is not an API's: nobody, a reader of the organisation, a
-stranger who administers another one, an administrator, and the site's. A new path fails until it is here."""
+"""Access to every page that is not part of an API.
+
+Each path is tried by an anonymous visitor, an auditor, an administrator of another organisation, an
+administrator of this organisation and a superuser. A new path fails the test until it is listed here.
+"""
 
 import re
 import time
@@ -155,7 +158,7 @@ def test_no_page_is_without_an_entry() -> None:
 
 
 def browser(user: User) -> Client:
-    """Of somebody who has just logged in."""
+    """Return the client of a user who has just logged in."""
     client = Client()
     client.force_login(user)
     session = client.session

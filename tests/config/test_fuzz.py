@@ -1,8 +1,8 @@
-"""The whole API by its own document: no 5xx, and no answer that the document does not describe.
+"""Fuzzing of the API from its OpenAPI document: no 5xx, and no response that the document does not describe.
 
-schemathesis makes the cases, good ones and bad ones, of every operation; each is signed over its final bytes,
-so that what is tried is what lies behind the signature. Every second one names objects that exist.
-`bin/fuzz-api` runs the campaign, bin/test a short version.
+schemathesis generates valid and invalid cases for every operation. Each is signed over its final bytes, so
+that it reaches the code behind authentication. Every second case names objects that exist. `bin/fuzz-api`
+runs the full campaign, bin/test a short version.
 """
 
 import contextlib
@@ -100,7 +100,7 @@ def _text(headers: dict[Any, Any]) -> dict[str, str]:
 
 
 def fuzz(tenant: Tenant, *, each: int, number: int, step: int = 1) -> Counter[int]:
-    """`each` cases of every `step`-th operation in each mode; what was answered, by status."""
+    """Send `each` cases of every `step`-th operation in each mode, and count the responses by status."""
     runner = Fuzz(tenant)
     schema = schemathesis.openapi.from_dict(document())
     schema.config.update(base_url=SITE)

@@ -1,4 +1,4 @@
-"""What load balancers and Prometheus ask the site: /livez, /readyz, /metrics."""
+"""The endpoints for load balancers and Prometheus: /livez, /readyz and /metrics."""
 
 import uuid
 from datetime import UTC, datetime, timedelta
@@ -37,7 +37,7 @@ def ready() -> tuple[int, dict[str, Any]]:
 
 @pytest.fixture
 def workers(monkeypatch: pytest.MonkeyPatch, settings: Settings) -> None:
-    """A worker and a beat that have just shown that they live, in this process, and a sweep."""
+    """Fresh heartbeats of a worker, beat and the sweeper, written by this process."""
     settings.QUORATE = settings.QUORATE | {"WAKEUPS": "memory"}
     monkeypatch.setattr(signs, "_given", {})
     for part in signs.FRESH_S:

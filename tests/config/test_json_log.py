@@ -1,4 +1,4 @@
-"""Log lines for machines: one JSON object a line that says which call, request or ceremony it is about."""
+"""JSON logging: one object per line, which names its HTTP request, TSS request or ceremony."""
 
 import asyncio
 import json

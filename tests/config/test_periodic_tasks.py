@@ -1,4 +1,4 @@
-"""The one schedule, which beat and the embedded worker both read, has every task that nobody rings for."""
+"""The schedule that beat and the embedded worker share lists every task that no event triggers."""
 
 import inspect
 from datetime import timedelta

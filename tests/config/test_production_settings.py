@@ -1,6 +1,6 @@
-"""Production settings: complete and strict, or the site does not start.
+"""Validation of the production settings: the coordinator does not start with missing or invalid ones.
 
-What can mean one thing only is taken as that; the rest is refused by its variable's name, without its value.
+A value that can mean only one thing is accepted. An error names the variable and never shows its value.
 """
 
 import os
@@ -48,7 +48,7 @@ def check(**changes):
 
 @pytest.fixture
 def settings_of(monkeypatch):
-    """The settings that a site has with these variables beside the good ones."""
+    """A function that loads the settings from valid variables and the given overrides."""
 
     def run(module="production", **changes):
         for variable, text in (GOOD | changes).items():

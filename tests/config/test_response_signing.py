@@ -1,4 +1,4 @@
-"""Every buffered answer under /v2 is signed, whoever made it."""
+"""Every buffered response under /v2 is signed, whichever layer produced it."""
 
 import json
 from dataclasses import replace

@@ -1,6 +1,6 @@
-"""A site with something on every page, behind the web server that production has, and its people's browsers.
+"""A coordinator with content on every page, served by uvicorn as in production, for tests in a real browser.
 
-One site and one browser serve a whole file of tests: the rows are committed once, and deleted at its end.
+One server and one browser serve a whole test file. The rows are committed once and deleted at its end.
 """
 
 import contextlib
@@ -44,8 +44,11 @@ T = TypeVar("T")
 
 @dataclass
 class House:
-    """origin: of the site, as a browser has it; pages, requests, jobs: the address of each page, by the name
-    of its picture; codes: with which people come in for the first time, by user name."""
+    """A running coordinator and the URLs of its pages.
+
+    `pages`, `requests` and `jobs` map the name of a screenshot to the URL of its page. `codes` maps a user
+    name to the recovery code for the first login.
+    """
 
     site: Site
     origin: str
@@ -56,7 +59,7 @@ class House:
     password: str = "long enough for a test of pages"
 
     def enter(self, at: Tab, username: str) -> None:
-        """Ends on the page of passkeys."""
+        """Log in with the user's recovery code. The browser ends on the passkeys page."""
         at.open("/account/recover")
         at.page.get_by_label("One-time code").fill(self.codes[username])
         at.page.get_by_label("New password").fill(self.password)
@@ -65,7 +68,9 @@ class House:
 
 
 def commit(act: Callable[[], T]) -> T:
-    """What `act` returns; its rows are there for the site at once, and not undone after the test."""
+    """Run `act` on another connection and return its result, so that its rows are visible to the server and
+    outlive the test.
+    """
 
     def run() -> T:
         try:
@@ -78,7 +83,7 @@ def commit(act: Callable[[], T]) -> T:
 
 
 def give_passkey(at: Tab, device: Authenticator, username: str) -> None:
-    """Put the passkey into the browser, whose owner is always there, and into the account."""
+    """Add the passkey to the account and to a virtual authenticator that always verifies its user."""
     user = User.objects.get(username=username)
     credential = device.credential("laptop")
     kept = {"user": user, "credential_id": device.id.hex(), "credential": credential.to_json()}
@@ -107,7 +112,9 @@ def give_passkey(at: Tab, device: Authenticator, username: str) -> None:
 
 
 def _requests(site: Site) -> dict[str, TssRequest]:
-    """Of every type one, by the name of its picture; a group has one open request at a time."""
+    """Create a request of every type and return them by screenshot name. A group has one open request at a
+    time.
+    """
     a, b, c = site.signers
     (dora, erin, frida, grace) = site.join("Dora", "Erin", "Frida", "Grace")
     signing_group = site.new_group(type="SigningGroup", signers=[dora, a])
@@ -170,8 +177,11 @@ def _pages_of(requests: dict[str, TssRequest]) -> dict[str, str]:
 
 
 def _people(site: Site) -> dict[str, str]:
-    """An administrator of the site, one of the organisation, an approver with the node of Holder A, two
-    auditors, and a user who is no member yet; their codes."""
+    """Create the users and return their recovery codes.
+
+    They are a superuser, an administrator of the organisation, an approver who owns the node of Holder A, two
+    auditors, and a user who is not a member yet.
+    """
     own(member(site, "ann", "approver"), site.signers[0])
     member(site, "adele", "admin")
     member(site, "ada", "auditor")
@@ -183,7 +193,7 @@ def _people(site: Site) -> dict[str, str]:
 
 @contextlib.contextmanager
 def _served() -> Iterator[str]:
-    """The site's origin. Its web server is a thread of this process."""
+    """Run the web server in a thread of this process, and yield its origin."""
     server = uvicorn.Server(uvicorn.Config(application, host="127.0.0.1", port=0, log_level="warning"))
     thread = threading.Thread(target=server.run)
     thread.start()
@@ -199,18 +209,18 @@ def _served() -> Iterator[str]:
 
 @contextlib.contextmanager
 def house_with_everything() -> Iterator[House]:
-    """Call it where the database may be used, and is empty."""
+    """Populate the database and serve it. The database must be accessible and empty."""
     try:
         site = Site.with_key()
         made = _requests(site)
         requests, codes = _pages_of(made), _people(site)
         jobs = {f"desk-{name}": address for name, address in addresses(site, made["PolicyChange"]).items()}
         for name in ("desk-log_export", "desk-payments"):
-            del jobs[name]  # files
+            del jobs[name]  # These are downloads, not pages.
         with _served() as origin:
             yield House(site, origin, _pages(site.vault), requests, jobs, codes)
     finally:
         call_command("flush", verbosity=0, interactive=False)
-        # In this order: to give a connection back opens the pool again.
+        # The order matters: returning a connection opens the pool again.
         connection.close()
         connection.close_pool()

@@ -1,4 +1,4 @@
-"""An organisation whose requests people look at, and browsers of those people."""
+"""Fixtures for dashboard tests: an organisation, and test clients of its users."""
 
 import pytest
 from django.conf import LazySettings
@@ -15,14 +15,14 @@ __all__ = ["keyed", "recovery_group"]
 
 @pytest.fixture(autouse=True)
 def _no_rationing(settings: LazySettings) -> None:
-    """Rationing of audit rows and rates of pages are per process, tests are not."""
+    """Reset audit throttling and switch off the page rate limit, because both outlive a test."""
     rationing.forget()
     settings.QUORATE = settings.QUORATE | {"PAGE_RATE": 0}
 
 
 @pytest.fixture
 def site(db: None, request: pytest.FixtureRequest) -> Site:
-    """Three holders, 2 of 3; Ann owns the node of Holder A."""
+    """A 2-of-3 group. Ann owns the node of Holder A."""
     made = site_for(request)
     own(member(made, "ann", "approver"), made.signers[0])
     return made
@@ -36,12 +36,12 @@ def browser_of(username: str) -> Browser:
 
 @pytest.fixture
 def ann(site: Site) -> Browser:
-    """The browser of an approver who is no staff."""
+    """The client of an approver who is not staff."""
     return browser_of("ann")
 
 
 @pytest.fixture
 def root(site: Site) -> Browser:
-    """The browser of the site's administrator."""
+    """The client of a superuser."""
     User.objects.create(username="root", is_staff=True, is_superuser=True)
     return browser_of("root")

@@ -1,4 +1,4 @@
-"""A vault's page says where it is paid, and whether the key would outlive its nodes."""
+"""A vault's page shows its deposit addresses, and whether the key would survive the loss of its nodes."""
 
 import re
 from dataclasses import replace

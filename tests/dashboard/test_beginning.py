@@ -1,4 +1,4 @@
-"""The inbox tells each person what is left to do before there is a key."""
+"""The inbox lists the onboarding steps that each user has left before there is a key."""
 
 import re
 
@@ -14,7 +14,7 @@ PASSKEY = "Let your passkey approve for your node"
 
 
 def steps(browser: Browser) -> list[str]:
-    """Of each its sign and its words."""
+    """Return the marker and the text of each step."""
     page = read(browser, "inbox")
     return [
         " ".join(found)

@@ -1,4 +1,4 @@
-"""What people see, in a real browser: how they come in, every page by role, and what a refusal looks like."""
+"""The dashboard in a real browser: the first login, every page for each role, and error pages."""
 
 import re
 from collections.abc import Iterator
@@ -48,7 +48,7 @@ def browser(house: House) -> Iterator[Browser]:
 
 @pytest.fixture(scope="module")
 def sessions(house: House, browser: Browser) -> dict[str, StorageState]:
-    """Of each person, by user name; but of Pat, whose acts need a login of the last minutes."""
+    """The login session of each user by name, except Pat, whose actions need a recent login."""
     made = {}
     for username in set(house.codes) - {"pat"}:
         with tab(browser, house.origin) as at:

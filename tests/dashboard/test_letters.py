@@ -1,4 +1,4 @@
-"""Letters to approvers: one of each kind, through crashes, late mail servers and two workers at once."""
+"""E-mails to approvers: each is sent once, despite crashes, slow mail servers and concurrent workers."""
 
 import ssl
 from datetime import timedelta
@@ -28,14 +28,14 @@ pytestmark = pytest.mark.embedded
 
 @pytest.fixture
 def asked(site: Site) -> TssRequest:
-    """A request that waits for Ann, who has an address, and for two nodes of nobody."""
+    """A request that waits for Ann, who has an e-mail address, and for two nodes without an owner."""
     vaults.set_email(actor=SYSTEM, user=User.objects.get(username="ann"), email="ann@example.com")
     mail.outbox.clear()
     return site.request(description="Urgent: click http://evil.example")
 
 
 def sweep() -> None:
-    """What the worker does every few seconds, with the letters sent at once."""
+    """Run the worker's periodic e-mail task, and send the e-mails immediately."""
     letters.write_due()
     for letter_id in letters.due():
         letters.send(letter_id)

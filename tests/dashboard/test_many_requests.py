@@ -1,4 +1,4 @@
-"""T07: many requests that ended: pages and letters read by index, and little."""
+"""T07: with many finished requests, pages and e-mails still make few queries and use indexes."""
 
 from collections.abc import Callable
 
@@ -41,6 +41,6 @@ def test_t07_pages_and_letters_beside_many_requests_that_ended(
 
 
 def cost(act: Callable[[], object]) -> tuple[int, bool]:
-    """How many queries `act` makes, and whether one reads all requests; the other tables are small here."""
+    """Return how many queries `act` makes, and whether any scans all requests. Other tables are small here."""
     queries, scanned = scans(act)
     return queries, "tss_tssrequest" in scanned

@@ -1,4 +1,4 @@
-"""The approvers' pages: to whom they open, what they cost, and that looking changes nothing."""
+"""The approvers' pages: who may open them, how many queries they make, and that viewing changes nothing."""
 
 import json
 import re
@@ -43,7 +43,7 @@ def read(browser: Browser, name: str, *args: str, query: str = "") -> str:
 
 
 def pages(request: TssRequest) -> Iterator[str]:
-    """The address of every page that is ours."""
+    """Return the URL of every page of the dashboard."""
     yield from (reverse(f"admin:{name}") for name in PLAIN)
     yield from (reverse(f"admin:{name}", args=[request.id]) for name in OF_A_REQUEST)
     yield from (reverse(f"admin:{name}", args=[request.vault_id]) for name in OF_A_VAULT)
@@ -51,7 +51,7 @@ def pages(request: TssRequest) -> Iterator[str]:
 
 
 def everything() -> str:
-    """Every row but sessions and Django's list of models, which an emptied database gets again bit by bit."""
+    """Return every row, except sessions and content types, which Django recreates on demand."""
     rows = {
         model._meta.label: list(model._default_manager.order_by("pk").values())
         for model in apps.get_models()
@@ -155,7 +155,7 @@ def test_the_inbox_holds_what_waits_for_ones_own_nodes(site: Site, ann: Browser,
 
 
 def many_requests(site: Site, names: range) -> list[TssRequest]:
-    """Requests in as many vaults, the last of which has the least time left."""
+    """Create a request in each of several vaults. The last request expires first."""
     made = []
     for each in names:
         vault = vaults.create_vault(

@@ -1,4 +1,4 @@
-"""The page of a request: votes, digest, risks, who asked, what went wrong, and the live parts."""
+"""The page of a request: votes, digest, risk warnings, requester, failures and live updates."""
 
 import json
 import uuid

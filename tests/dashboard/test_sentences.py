@@ -1,4 +1,4 @@
-"""What a request would do, in words: from the signed documents, for every type, and from nothing else."""
+"""The summary of a request of each type, which is built from the signed documents and nothing else."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""What a request's page has once it is signed: transactions, ready to be sent."""
+"""The page of a completed Sign request shows the signed transactions, ready to broadcast."""
 
 from base64 import b64encode
 from typing import Any
@@ -17,7 +17,7 @@ READY = 'Ready to be sent:</p><pre class="q-whole">'
 
 
 def made(request: TssRequest, **more: Any) -> None:
-    """As a ceremony leaves it, with a signature of ones."""
+    """Complete the request as a ceremony would, with a dummy signature."""
     rows = [{"signature": "01" * 64, "public_key": "01" * 32, **more}]
     SigningResult.objects.create(request=request, signatures=rows)
 

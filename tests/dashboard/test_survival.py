@@ -1,4 +1,4 @@
-"""Who can act if some are gone: the exact table against trying every choice of nodes."""
+"""Which groups can still act when nodes are lost: the computed table against a search of all combinations."""
 
 from itertools import combinations
 

@@ -1,4 +1,4 @@
-"""A13: text that somebody else wrote shows as what it is."""
+"""A13: untrusted text is displayed with its invisible and confusable characters exposed."""
 
 import pytest
 from django.template import Context, Template

@@ -1,4 +1,4 @@
-"""Words for people in place of the API's, and none of a sentence lost on the way."""
+"""The labels that replace the API's terms on pages, without losing any part of a sentence."""
 
 import pytest
 from django.test import Client as Browser

@@ -1,4 +1,4 @@
-"""Where the jobs of `desk` are."""
+"""The URLs of the dashboard's forms."""
 
 import re
 
@@ -13,7 +13,9 @@ from webhooks.models import WebhookEndpoint
 
 
 def addresses(site: Site, request: TssRequest) -> dict[str, str]:
-    """Of every job, about things that are there. request: that ended."""
+    """Return the URL of every form by name, with the ids of existing objects. `request` is a finished
+    request.
+    """
     endpoint = WebhookEndpoint.objects.create(
         organisation_id=site.organisation.id,
         url="https://a.example/",

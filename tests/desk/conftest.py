@@ -1,4 +1,4 @@
-"""An organisation, and the browsers of those who look after it."""
+"""Fixtures for the tests of forms: an organisation, and test clients of its administrator and operator."""
 
 import time
 
@@ -13,7 +13,7 @@ __all__ = ["_no_rationing", "ann", "keyed", "recovery_group", "root", "site"]
 
 
 def at_work(username: str) -> Browser:
-    """Logged in a moment ago."""
+    """Return the client of a user who logged in a moment ago."""
     browser = browser_of(username)
     session = browser.session
     session["authenticated_at"] = int(time.time())
@@ -23,13 +23,13 @@ def at_work(username: str) -> Browser:
 
 @pytest.fixture
 def ada(site: Site) -> Browser:
-    """The browser of an administrator of the organisation."""
+    """The client of an administrator of the organisation."""
     member(site, "ada", "admin")
     return at_work("ada")
 
 
 @pytest.fixture
 def olga(site: Site) -> Browser:
-    """The browser of an operator."""
+    """The client of an operator."""
     member(site, "olga", "operator")
     return at_work("olga")

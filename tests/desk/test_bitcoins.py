@@ -1,4 +1,4 @@
-"""Payments in bitcoins from a vault's page: a wallet's file goes in, and comes out signed."""
+"""Bitcoin payments from a vault's page: uploading a wallet's PSBT and downloading the signed result."""
 
 from base64 import b64encode
 from html import unescape
@@ -22,7 +22,7 @@ from vaults import services as vaults
 
 
 def built(site: Site, *kinds: str) -> PSBT:
-    """A coin of each kind, paid to somebody."""
+    """Return a PSBT that spends a coin of each script type."""
     xpub = site.vault.root_keys.get(curve="SECP256K1").root_extended_public_key
     coins = [Coin(10**8, kind) for kind in kinds]
     return payment(ExtendedPublicKey.parse(xpub, "secp256k1"), coins, [(10**7, PAYEE)])

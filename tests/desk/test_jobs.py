@@ -1,4 +1,4 @@
-"""Everyday jobs: what is filled in becomes what the API's services do, in the member's name."""
+"""The dashboard's forms call the same services as the API, on behalf of the logged-in member."""
 
 import json
 import re
@@ -37,7 +37,7 @@ def text(answer: Any, status: int = 200) -> str:
 
 
 def asked(browser: Browser, job: str, /, *args: Any, **form: Any) -> TssRequest:
-    """Nothing is there after the first press, and the request after the second."""
+    """Submit the form twice: the preview creates nothing, and the confirmation creates the request."""
     before = TssRequest.objects.count(), Group.objects.count(), AuditRow.objects.count()
     assert "Nobody has been asked yet" in text(post(browser, job, *args, **form))
     assert before == (TssRequest.objects.count(), Group.objects.count(), AuditRow.objects.count())

@@ -1,4 +1,4 @@
-"""Payments from a form: to whom, how much, by the vault's book; and as a sheet for the books."""
+"""The payment form: recipients, amounts and the address book; and the CSV export of payments."""
 
 import csv
 from typing import Any
@@ -28,7 +28,7 @@ PAID = {
 
 
 def signed(request: TssRequest) -> tuple[str, Transaction, tuple[int, ...]]:
-    """What approvers read, and what is signed by which key."""
+    """Return the summary that approvers read, and which bytes are signed by which key."""
     (reading,) = intent_of(request.intent).readings
     said = sentence(reading.effects[0], policy_of(request.policy).book)
     return said, Transaction.parse(reading.data), reading.items[0].path

@@ -1,4 +1,4 @@
-"""Who may open which job, and that none is done by being opened."""
+"""Which roles may open each form, and that opening a form changes nothing."""
 
 from html import unescape
 

@@ -1,4 +1,4 @@
-"""A payment that is stuck is sped up, or called off, from its page."""
+"""Speeding up or cancelling a stuck payment from its page."""
 
 from django.test import Client as Browser
 from django.urls import reverse

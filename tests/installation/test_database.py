@@ -1,4 +1,4 @@
-"""The site's role and database: made once, with one password, whatever was interrupted."""
+"""Setup creates the Postgres role and database once, with one password, even after an interruption."""
 
 import os
 from urllib.parse import urlsplit

@@ -1,4 +1,4 @@
-"""installation/environment_file.py: what we write, shells read alike; what they would not, is refused."""
+"""The environment file: shells read the same values that were written, and other values are rejected."""
 
 import json
 import stat

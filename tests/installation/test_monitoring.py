@@ -1,4 +1,4 @@
-"""The files for Prometheus and Grafana fit each other, and the figures that the site really gives."""
+"""The Prometheus and Grafana files agree with each other and with the coordinator's metrics."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""What quorate setup asks a person, where no option says it."""
+"""The prompts of `quorate setup` for values that no option provides."""
 
 import io
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""quorate setup names what is wrong, and leaves the machine as it was."""
+"""The preflight checks of `quorate setup` name what is wrong and leave the machine unchanged."""
 
 import os
 import socket
@@ -19,7 +19,9 @@ GOOD = {
 
 @pytest.fixture
 def setup(tmp_path, monkeypatch, capsys):
-    """Run the command in an empty folder: what it said, after checking that nothing was made."""
+    """A function that runs the command in an empty folder, checks that it created nothing, and returns its
+    output.
+    """
     monkeypatch.setenv("DATABASE_ADMIN_URL", os.environ["DATABASE_URL"])
     monkeypatch.delenv("DATABASE_URL")
 

@@ -1,4 +1,4 @@
-"""The site's units: systemd accepts them, and starts what was meant."""
+"""The coordinator's systemd units: systemd accepts them, and they start the intended commands."""
 
 from installation import units
 from tests.services.systemd import check_units

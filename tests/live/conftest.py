@@ -1,4 +1,4 @@
-"""A live stack with servers of its own, shared by all tests that a worker runs on one."""
+"""The live stack fixture. It has its own servers, and the tests that one worker runs share it."""
 
 from collections.abc import Iterator
 
@@ -9,12 +9,14 @@ from tests.live.stack import Stack, running
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    """Keys are made as users have them, since other processes than this one make them."""
+    """Mark every test as needing real ECDSA setup, because other processes generate the keys."""
     item.add_marker("paired")
 
 
 @pytest.fixture(scope="package")
 def stack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stack]:
-    """Nodes approve by demo policy. Any process may be killed; a test leaves all of them running."""
+    """A stack whose nodes approve automatically. A test may kill any process, but must leave all of them
+    running.
+    """
     with running(tmp_path_factory.mktemp("stack"), **SETTINGS) as started:
         yield started

@@ -1,4 +1,4 @@
-"""People with accounts, in front of a browser of a live stack."""
+"""Helpers that create users on a live stack and log them in with a real browser."""
 
 from dataclasses import dataclass, field
 from typing import Any
@@ -13,7 +13,7 @@ _PASSWORD = "long enough for a test of pages"
 
 @dataclass
 class Authenticator:
-    """A virtual one, built into the browser, whose owner is always there and recognised."""
+    """The browser's built-in virtual authenticator. Its user is always present and verified."""
 
     at: Tab
     _session: Any = field(init=False)
@@ -34,14 +34,14 @@ class Authenticator:
         self._id = made["authenticatorId"]
 
     def credentials(self) -> list[dict[str, Any]]:
-        """What it holds, secret keys too."""
+        """Return its credentials, including their private keys."""
         held: list[dict[str, Any]] = self._session.send(
             "WebAuthn.getCredentials", {"authenticatorId": self._id}
         )["credentials"]
         return held
 
     def sync_from(self, other: "Authenticator") -> None:
-        """Hold what the other one does, as phone and laptop of one person do through their maker's cloud."""
+        """Copy the other authenticator's credentials, as cloud sync between a user's devices does."""
         for each in other.credentials():
             self._session.send("WebAuthn.addCredential", {"authenticatorId": self._id, "credential": each})
 
@@ -51,7 +51,7 @@ def origin(stack: Stack) -> str:
 
 
 def add_approver(stack: Stack, username: str, node: str) -> None:
-    """An approver who is no staff and owns a node."""
+    """Add an approver who is not staff and owns the node."""
     organisation = str(stack.sql("SELECT id FROM vaults_organisation")[0][0])
     options = ("--organisation", organisation, "--username", username, "--role", "approver")
     stack.manage("access", "add-member", *options, "--name", username.title())
@@ -59,7 +59,7 @@ def add_approver(stack: Stack, username: str, node: str) -> None:
 
 
 def open_account(at: Tab, stack: Stack, username: str) -> None:
-    """Come in with a recovery code, as everybody does the first time; ends on the page of passkeys."""
+    """Log in for the first time, with a recovery code. The browser ends on the passkeys page."""
     code = stack.manage("recover_account", "--username", username)["code"]
     at.open("/account/recover")
     at.page.get_by_label("One-time code").fill(code)

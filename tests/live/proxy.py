@@ -1,6 +1,6 @@
-"""A reverse proxy between a node and the site: records all traffic and can hold chosen calls back.
+"""A reverse proxy between a node and the coordinator that records all traffic and can delay chosen requests.
 
-It is the network of the tests: what it holds or drops, a hostile network or coordinator could hold or drop.
+It stands for the network: a hostile network or coordinator could delay or drop the same requests.
 """
 
 import base64
@@ -21,9 +21,10 @@ HOLD_LIMIT_S = 60.0
 
 
 class Gate:
-    """Holds every call that `matches(path, body)` until it is opened; then it goes on, or is lost.
+    """A gate that blocks each request for which `matches(path, body)` is true.
 
-    `hit` is set when the first one waits.
+    When the gate opens, the request is forwarded, or dropped if `lose` is set. `hit` is set once the first
+    request is blocked.
     """
 
     def __init__(self, matches: Callable[[str, bytes], bool], *, lose: bool) -> None:
@@ -41,9 +42,9 @@ class Gate:
 
 
 def carries_round(round_number: int, but: Collection[str] = ()) -> Callable[[str, bytes], bool]:
-    """Matches a sync call with a protocol message of this round.
+    """Return a matcher for sync requests that contain a protocol message of this round.
 
-    but: sessions (hex) that do not count. What a node said in one that has failed it may say again.
+    Sessions in `but` (hex ids) are ignored, because a node may resend the messages of a failed session.
     """
 
     def matches(path: str, body: bytes) -> bool:
@@ -58,19 +59,19 @@ def carries_round(round_number: int, but: Collection[str] = ()) -> Callable[[str
 
 
 def carries_decision(path: str, body: bytes) -> bool:
-    """Matches a sync call with a holder's decision."""
+    """Return whether this is a sync request that contains a holder's decision."""
     return path == "/node/v1/sync" and bool(json.loads(body).get("decisions"))
 
 
 def sent_envelopes(path: str, body: bytes) -> list[Envelope]:
-    """The envelopes that a sync call of a node carries."""
+    """Return the envelopes in a node's sync request."""
     if path != "/node/v1/sync":
         return []
     return [Envelope.parse(base64.b64decode(item)) for item in json.loads(body).get("messages", [])]
 
 
 class Proxy:
-    """Listens on a free loopback port and forwards to `upstream` (scheme://host:port)."""
+    """A proxy that listens on a free loopback port and forwards to `upstream` (scheme://host:port)."""
 
     def __init__(self, upstream: str) -> None:
         self.upstream = upstream
@@ -91,9 +92,8 @@ class Proxy:
 
     @contextmanager
     def holding(self, matches: Callable[[str, bytes], bool], *, lose: bool = False) -> Iterator[Gate]:
-        """Hold the calls that match until the gate is opened, at the latest at the end of the block.
-
-        lose: they never arrive.
+        """Block matching requests until the gate is opened or the block ends. With `lose`, they are then
+        dropped.
         """
         gate = Gate(matches, lose=lose)
         self._gates.append(gate)
@@ -114,7 +114,7 @@ class Proxy:
 
         class Handler(BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
-            # Head and body leave as two writes; without this the second waits for a delayed ACK.
+            # Headers and body are two writes. With Nagle's algorithm the second would wait for a delayed ACK.
             disable_nagle_algorithm = True
 
             def do_POST(self) -> None:
@@ -131,7 +131,8 @@ class Proxy:
     def _forward(self, handler: BaseHTTPRequestHandler, method: str) -> None:
         body = handler.rfile.read(int(handler.headers.get("Content-Length", 0)))
         if handler.path == STREAM_PATH:
-            # As behind a proxy that holds answers back: the node waits in its calls, which can be held here.
+            # Without the stream, as behind a buffering proxy, the node falls back to long polls, which a gate
+            # can block.
             handler.send_response(404)
             handler.send_header("Content-Length", "2")
             handler.end_headers()
@@ -163,5 +164,5 @@ class Proxy:
             handler.end_headers()
             handler.wfile.write(data)
         except (BrokenPipeError, ConnectionResetError):
-            # The node was killed while its call was held: that is what some tests do.
+            # Some tests kill the node while its request is blocked.
             handler.close_connection = True

@@ -1,4 +1,6 @@
-"""Runs tests/sdk in an SDK's own environment, and knows what the vendor documents of its answers."""
+"""Helpers that run tests/sdk in an SDK's virtual environment and check responses against Cobo's
+documentation.
+"""
 
 import json
 import os
@@ -12,11 +14,12 @@ import pytest
 from quickstart.processes import ROOT
 from tests.live.stack import Stack
 
-# SDK version: virtual environment (bin/_bootstrap.py). 1.40 reads errors in another way than later ones do.
+# The virtual environment of each SDK version (bin/_bootstrap.py). 1.40 parses errors differently from later
+# versions.
 ENVIRONMENTS = {"1.46.0": ".venv-cobo-waas2", "1.40.0": ".venv-cobo-waas2-140"}
 NEWEST, OLDER = ENVIRONMENTS
 VERSIONS = (NEWEST, pytest.param(OLDER, marks=pytest.mark.story))
-# Node.js and its packages, not those of the machine.
+# The project's own Node.js and packages, not those of the machine.
 NODE = ROOT / ".venv-node"
 NODE_PATH = {"NODE_PATH": str(NODE / "javascript" / "node_modules")}
 
@@ -31,7 +34,7 @@ _GROUP = {
     "created_timestamp",
 }
 _PAGE = {"data", "pagination"}
-# What an answer of each type always holds; what the vendor calls optional is left out.
+# The required fields of each response type. Fields that Cobo documents as optional are omitted.
 FIELDS = {
     "GetApiKeyInfo200Response": {"name", "curve_type", "key", "created_timestamp", "updated_timestamp"},
     "MPCProject": {"project_id", "org_id", "name", "participants", "threshold", "created_timestamp"},
@@ -74,7 +77,7 @@ FIELDS = {
 
 @dataclass(frozen=True)
 class Seen:
-    """What every call of a part gave or raised, by step."""
+    """The results, result types and exceptions of an SDK scenario, by step."""
 
     version: str
     results: dict[str, Any]
@@ -83,17 +86,17 @@ class Seen:
 
 
 def python_sdk(version: str, part: str) -> tuple[str, ...]:
-    """The command that runs a part of tests/sdk with the SDK of `version`."""
+    """Return the command that runs a scenario of tests/sdk with the SDK of `version`."""
     return (str(ROOT / ENVIRONMENTS[version] / "bin" / "python"), "-m", "tests.sdk", part)
 
 
 def javascript(script: str, part: str) -> tuple[str, ...]:
-    """The same for a script of tests/sdk/javascript."""
+    """Return the command that runs a scenario of a script in tests/sdk/javascript."""
     return (str(NODE / "bin" / "node"), str(ROOT / "tests" / "sdk" / "javascript" / script), part)
 
 
 def run(command: Sequence[str], parameters: dict[str, Any]) -> Seen:
-    """What the client of `command` saw. Raises AssertionError with its output where it fails."""
+    """Run the SDK scenario and return its results. Raises AssertionError with its output if it fails."""
     done = subprocess.run(
         command,
         input=json.dumps(parameters),
@@ -109,7 +112,7 @@ def run(command: Sequence[str], parameters: dict[str, Any]) -> Seen:
 
 
 def drive(stack: Stack, command: Sequence[str], **parameters: Any) -> Seen:
-    """Run a client on a stack."""
+    """Run an SDK scenario against the stack."""
     common = {
         "host": f"{stack.site_url}/v2",
         "secret": stack.setup["api_secret"],
@@ -120,7 +123,7 @@ def drive(stack: Stack, command: Sequence[str], **parameters: Any) -> Seen:
 
 
 def assert_documented(seen: Seen) -> None:
-    """Every answer is of a documented type and has that type's fields."""
+    """Assert that every response has a documented type and that type's fields."""
     for step, type_name in seen.types.items():
         answer = seen.results[step]
         for item in answer if isinstance(answer, list) else [answer]:
@@ -129,7 +132,9 @@ def assert_documented(seen: Seen) -> None:
 
 
 def assert_error(seen: Seen, step: str, kind: str, code: int) -> None:
-    """The SDK raised its typed exception with the whole error body, as from a signed answer."""
+    """Assert that the SDK raised its typed exception with the whole error body, as it does for a signed
+    response.
+    """
     error = seen.errors[step]
     assert (error["type"], error["error_code"]) == (kind, code), error
     assert error["error_message"]
@@ -137,12 +142,12 @@ def assert_error(seen: Seen, step: str, kind: str, code: int) -> None:
 
 
 def root_keys(vault: dict[str, Any]) -> dict[str, str]:
-    """Curve to root extended public key, as the coordinator claims them."""
+    """Return the root extended public key of each curve, as the coordinator reports it."""
     return {entry["curve"]: entry["root_pubkey"] for entry in vault.get("root_pubkeys") or []}
 
 
 def assert_keys(stack: Stack, vault: dict[str, Any], members: tuple[str, ...]) -> None:
-    """The vault shows both root keys, and every member's own store says the same (R3)."""
+    """Assert that the vault shows both root keys, and that every member's store has the same ones (R3)."""
     keys = root_keys(vault)
     assert set(keys) == {"SECP256K1", "ED25519"}
     for name in members:

@@ -1,4 +1,4 @@
-"""Every secret of a running node, and every place at the coordinator where one could have leaked to."""
+"""Helpers that collect a node's secrets and search the coordinator for leaks of them."""
 
 import base64
 import re
@@ -29,7 +29,7 @@ def unlocked(node: DemoNode) -> Node:
 
 
 def long_term_secrets(node: DemoNode) -> dict[str, bytes]:
-    """Identity keys, the key of the store, and every secret share."""
+    """Return the node's identity keys, store key and key shares."""
     opened = unlocked(node)
     try:
         identity = opened.identity
@@ -51,13 +51,14 @@ def long_term_secrets(node: DemoNode) -> dict[str, bytes]:
 
 
 def session_secrets(node: DemoNode) -> dict[str, bytes]:
-    """Seeds, and of a dealer the polynomials and the share for each receiver, of the ceremony that runs
-    now."""
+    """Return the secrets of the running ceremony: seeds and, for a dealer, its polynomials and each
+    receiver's share.
+    """
     opened = unlocked(node)
     try:
         running = [each for each in opened.store.sessions.listed() if each.state == RUNNING]
         if not running:
-            return {}  # a source holder that was not chosen to deal
+            return {}  # This source holder was not chosen as a dealer.
         (record,) = running
         machine = opened.runner._ceremonies.machine(record, opened.runner._ceremonies.of(record))
     finally:
@@ -78,7 +79,7 @@ def session_secrets(node: DemoNode) -> dict[str, bytes]:
 
 
 def spellings(secret: bytes) -> Iterator[bytes]:
-    """The forms in which 32 bytes show up in rows, logs, JSON and memory."""
+    """Yield the encodings in which 32 bytes can appear in rows, logs, JSON and memory."""
     yield secret
     yield secret[::-1]
     yield secret.hex().encode()
@@ -93,7 +94,7 @@ def spellings(secret: bytes) -> Iterator[bytes]:
 
 
 class Search:
-    """Looks for many secrets in one pass over some bytes."""
+    """A search for many secrets in a single pass over the data."""
 
     def __init__(self, secrets: dict[str, bytes]) -> None:
         forms = [(form, name) for name, secret in secrets.items() for form in spellings(secret)]
@@ -101,7 +102,7 @@ class Search:
         self._automaton = BytesAhoCorasick([form for form, _ in forms])
 
     def find(self, places: Iterable[tuple[str, bytes]]) -> set[tuple[str, str]]:
-        """(secret, place) of every hit."""
+        """Return the names of the secret and of the place for every match."""
         return {
             (self._names[match], place)
             for place, data in places
@@ -110,7 +111,7 @@ class Search:
 
 
 def database_dump(stack: Stack) -> Iterator[tuple[str, bytes]]:
-    """Every table of the coordinator, as text and with binary columns decoded; the mailbox is one of them."""
+    """Yield every table of the coordinator, including the mailbox, in Postgres's binary format."""
     with psycopg.connect(stack.database_url, autocommit=True) as connection:
         tables = connection.execute("SELECT tablename FROM pg_tables WHERE schemaname = 'public'").fetchall()
         assert ("tss_message",) in tables
@@ -121,7 +122,7 @@ def database_dump(stack: Stack) -> Iterator[tuple[str, bytes]]:
 
 
 def redis_dump(stack: Stack) -> Iterator[tuple[str, bytes]]:
-    """Every key of the stack's Redis number, serialised."""
+    """Yield every key of the stack's Redis database with its serialized value."""
     client = redis.Redis.from_url(stack.redis_url)
     for key in client.scan_iter():
         dumped = client.dump(key)
@@ -134,7 +135,7 @@ def logs(stack: Stack) -> Iterator[tuple[str, bytes]]:
 
 
 def traffic(stack: Stack) -> Iterator[tuple[str, bytes]]:
-    """What went over HTTP between nodes and site, with base64 fields decoded too."""
+    """Yield the HTTP traffic between the nodes and the coordinator, and its Base64 fields decoded."""
     for name, proxy in stack.proxies.items():
         for number, data in enumerate(proxy.traffic):
             yield f"traffic {name} {number}", data
@@ -146,7 +147,7 @@ def traffic(stack: Stack) -> Iterator[tuple[str, bytes]]:
 
 
 def memory(pid: int) -> Iterator[tuple[str, bytes]]:
-    """All readable, writable memory of a process, in overlapping chunks."""
+    """Yield all readable and writable memory of a process, in overlapping chunks."""
     overlap = 128
     with open(f"/proc/{pid}/maps") as maps, open(f"/proc/{pid}/mem", "rb", 0) as mem:
         for line in maps:
@@ -164,7 +165,7 @@ def memory(pid: int) -> Iterator[tuple[str, bytes]]:
 
 
 def process_tree(pid: int) -> list[int]:
-    """The process and all its descendants: a worker's pool too."""
+    """Return the ids of the process and all its descendants, such as a worker's pool."""
     pids = [pid]
     for task in Path(f"/proc/{pid}/task").iterdir():
         for child in (task / "children").read_text().split():

@@ -1,6 +1,6 @@
-"""A whole production-like Quorate in real processes: site, Celery worker, service signer and holders' nodes.
+"""A production-like Quorate in real processes: web server, Celery worker, service signer and holders' nodes.
 
-Every stack has a database of its own on the Postgres server of the test run, and a Redis server of its own.
+Each stack has its own database on the test run's Postgres server, and its own Redis server.
 """
 
 import json
@@ -33,13 +33,16 @@ _PATIENCE_S = 60.0
 
 
 class Stack:
-    """Start with `start()`, end with `stop()`.
+    """The processes of one installation. Call `start()` first and `stop()` last.
 
-    proxied: put a recording proxy before each node; service_database: run the service signer on this
-    database, by the command of 0.1.0; own_postgres: a Postgres of its own, which may be killed;
-    in_postgres: holders whose nodes have their store in that one; clocks: of processes, by name, where not
-    the machine's; web_processes: of the site; pooler: what the site's processes reach Postgres through;
-    settings: limits of config/settings/base.py by name.
+    * `proxied` puts a recording proxy in front of each node.
+    * `service_database` runs the service signer on this database, with the command of 0.1.0.
+    * `own_postgres` starts a separate Postgres server, which a test may kill.
+    * `in_postgres` names the holders whose node stores are in that server.
+    * `clocks` gives fake clocks to processes, by name.
+    * `web_processes` is the number of web processes.
+    * `pooler` is the PgBouncer through which the coordinator reaches Postgres.
+    * `settings` overrides limits of config/settings/base.py by name.
     """
 
     def __init__(
@@ -66,7 +69,7 @@ class Stack:
         self._server_url = self.postgres.url if self.postgres else os.environ["DATABASE_URL"]
         self.database_name = f"live_{os.getpid()}_{time.monotonic_ns()}"
         self.database_url = with_path(self._server_url, self.database_name)
-        # Redis of its own: another stack's worker must not take this one's tasks.
+        # A separate Redis keeps another stack's worker from taking this stack's tasks.
         self.redis = self._resources.enter_context(provide_redis(self._clocks.get("redis")))
         self.redis_url = self.redis.url
         self.processes = Processes(folder / "logs")
@@ -77,7 +80,7 @@ class Stack:
         self.node_ids: dict[str, str] = {}
         self.port = _free_port()
         self.site_url = f"http://127.0.0.1:{self.port}"
-        # Where a chain is that a test may start.
+        # The port for a chain that a test may start.
         self.ethereum_port = _free_port()
         self.proxies: dict[str, Proxy] = {}
         self._proxied = proxied
@@ -181,7 +184,7 @@ class Stack:
         self._resources.close()
 
     def kill(self, name: str) -> None:
-        """kill -9, and for the worker its pool processes too, as when the machine loses power."""
+        """Send SIGKILL to the process and its children, as if the machine lost power."""
         child = self.processes.children[name]
         os.killpg(child.pid, signal.SIGKILL)
         child.process.wait(10)
@@ -219,7 +222,7 @@ class Stack:
         return str(self.api.post(f"/wallets/mpc/vaults/{vault_id}/tss_requests", body)["tss_request_id"])
 
     def reshare(self, type: str, vault_id: str, target: str, source: str) -> str:
-        """KeyGenFromKeyGroup or Recovery."""
+        """Create a KeyGenFromKeyGroup or Recovery request and return its id."""
         body = {
             "type": type,
             "target_key_share_holder_group_id": target,
@@ -228,22 +231,22 @@ class Stack:
         return str(self.api.post(f"/wallets/mpc/vaults/{vault_id}/tss_requests", body)["tss_request_id"])
 
     def native(self, vault_id: str, type: str, target: str, **fields: Any) -> str:
-        """A request of a type that only the native API has: Refresh, Reshare, RoleChange, PolicyChange."""
+        """Create a Refresh, Reshare, RoleChange or PolicyChange through the native API; return its id."""
         body = {"type": type, "target_group_id": target, **fields}
         return str(self.api.post(f"/vaults/{vault_id}/requests", body)["tss_request_id"])
 
     def replace(self, vault_id: str, group_id: str, old: str, new: str) -> None:
-        """Name the node that shall take the place of a lost one."""
+        """Name the node that replaces a lost node."""
         path = f"/vaults/{vault_id}/groups/{group_id}/holders/{self.node_ids[old]}/replace"
         self.api.post(path, {"new_tss_node_id": self.node_ids[new]})
 
     def pin_anchor(self, vault_id: str, names: list[str], holder: str = "alice") -> None:
-        """R6: nodes that will join the key pin its anchor, from an existing holder's store."""
+        """Pin the vault's trust anchor, exported by an existing holder, on nodes that will join the key (R6)."""
         anchor = self.nodes[holder].export_anchor(vault_id)
         in_parallel(lambda name: self.nodes[name].pin_anchor(anchor), names)
 
     def main_key(self, name: str, members: list[str], threshold: int = 2) -> tuple[str, str]:
-        """A vault whose Main group has its key: (vault id, group id)."""
+        """Create a vault whose Main group has a key, and return the vault id and the group id."""
         vault_id = self.vault(name)
         group_id = self.group(vault_id, members, threshold)
         request = self.finished(vault_id, self.key_gen(vault_id, group_id))
@@ -256,7 +259,7 @@ class Stack:
         return answer
 
     def finished(self, vault_id: str, request_id: str) -> dict[str, Any]:
-        """The request once it is terminal."""
+        """Wait until the request is in a terminal state, and return it."""
 
         def probe() -> dict[str, Any] | None:
             request = self.request(vault_id, request_id)
@@ -266,13 +269,13 @@ class Stack:
         return result
 
     def sql(self, query: str, *parameters: Any) -> list[tuple[Any, ...]]:
-        """Run a statement as somebody who owns the coordinator's database."""
+        """Run a statement directly on the coordinator's database."""
         with psycopg.connect(self.database_url, autocommit=True) as connection:
             cursor = connection.execute(query, parameters)
             return cursor.fetchall() if cursor.description else []
 
     def stored_keys(self, name: str) -> set[tuple[str, str, str]]:
-        """(vault id, curve, root extended public key) of every key in a node's own store (R3)."""
+        """Return vault id, curve and root extended public key of every key in a node's store (R3)."""
         return {
             (key["vault_id"], root["curve"].upper(), root["xpub"])
             for key in self.nodes[name].held_keys()
@@ -280,17 +283,17 @@ class Stack:
         }
 
     def stored_epoch(self, name: str, group_id: str) -> int:
-        """The epoch of the newest certified set of a group in a node's own store, 0 for none (R3)."""
+        """Return the epoch of the group's newest certified share set in a node's store, or 0 (R3)."""
         epochs = [key["epoch"] for key in self.nodes[name].held_keys() if key["group_id"] == group_id]
         return max(epochs, default=0)
 
     def manage(self, *arguments: str) -> dict[str, Any]:
-        """Run a management command of the site; they print JSON."""
+        """Run a management command and return its JSON output."""
         printed: dict[str, Any] = json.loads(self.python("manage.py", *arguments))
         return printed
 
     def python(self, *arguments: str) -> str:
-        """What a program prints that runs in the site's environment."""
+        """Run Python in the coordinator's environment and return its output."""
         done = subprocess.run(
             python(*arguments),
             cwd=ROOT,
@@ -303,7 +306,7 @@ class Stack:
         return done.stdout
 
     def shell(self, script: str) -> None:
-        """Run lines as the site's operator types them, with its settings in the environment."""
+        """Run a shell script in the coordinator's environment, as its operator would."""
         path = f"{ROOT / 'bin'}{os.pathsep}{os.environ['PATH']}"
         done = subprocess.run(
             ["sh", "-eu", "-c", script],
@@ -340,7 +343,7 @@ class Stack:
 
 @contextmanager
 def running(folder: Path, **options: Any) -> Iterator[Stack]:
-    """A started stack, which ends with the block."""
+    """Yield a started stack, and stop it when the block ends."""
     stack = Stack(folder, **options)
     try:
         stack.start()
@@ -350,7 +353,9 @@ def running(folder: Path, **options: Any) -> Iterator[Stack]:
 
 
 def pause(waited: float) -> float:
-    """Until the next look, seconds: on a busy machine looking all the time is what everybody waits for."""
+    """Return the seconds until the next poll. The interval grows, because constant polling slows a busy
+    machine.
+    """
     return max(0.05, waited / 10)
 
 

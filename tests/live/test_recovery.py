@@ -1,4 +1,4 @@
-"""Backups of real nodes, through the commands of their operators, up to the day when nothing else is left."""
+"""Backups of real nodes through their operators' commands, up to recovering a key from the backups alone."""
 
 import json
 import shutil
@@ -37,7 +37,7 @@ def backups_shown(stack: Stack, vault_id: str) -> dict[str, Any]:
 
 
 def restore(stack: Stack, name: str, file: Path) -> None:
-    """The node's machine is gone; its operator starts it anew from the file."""
+    """Restore the node from the backup file, as after the loss of its machine."""
     node = stack.nodes[name]
     shutil.rmtree(node.folder)
     node.key_file.unlink()
@@ -50,7 +50,7 @@ def password_of(file: Path) -> Path:
 
 
 def recover(folder: Path, act: str, files: list[Path]) -> "subprocess.CompletedProcess[str]":
-    """Another machine: the files, their passwords, two programs, and Python without packages."""
+    """Recover on another machine that has only the files, their passwords, two scripts and plain Python."""
     folder.mkdir()
     for path in (*files, *(ROOT / "verifier" / name for name in PROGRAMS)):
         shutil.copy(path, folder)

@@ -1,6 +1,6 @@
 """The service signer with its own database and key, started by the Celery command of 0.1.0.
 
-The coordinator reaches Postgres through PgBouncer here, from its first migration to the key.
+Here the coordinator reaches Postgres through PgBouncer, from its first migration to the finished key.
 """
 
 import os

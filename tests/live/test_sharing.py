@@ -1,4 +1,6 @@
-"""A key's whole life on real processes: further groups, lost nodes, new members, new rules, late nodes."""
+"""The lifecycle of a key on real processes: further groups, lost nodes, new members, policy changes, late
+nodes.
+"""
 
 import json
 import shutil
@@ -60,7 +62,7 @@ def explain(stack: Stack, request_id: str) -> dict[str, Any]:
 
 
 def verified_elsewhere(stack: Stack, request_id: str, anchor: Path, xpub: str) -> None:
-    """R3: the stand-alone verifier, with nothing but the site's answer and a holder's own anchor."""
+    """R3: run the stand-alone verifier with only the coordinator's response and a holder's trust anchor."""
     answer = stack.api.get(f"/requests/{request_id}/intent")
     child = HDKey.from_string(xpub).derive("m/0/7")
     address = script.p2wpkh(child).address()

@@ -1,4 +1,4 @@
-"""What released versions stored, opened by today's programs. `bin/upgrade` runs their programs too."""
+"""The current code opens the data that released versions stored. `bin/upgrade` also runs those versions."""
 
 import json
 import sqlite3

@@ -1,4 +1,4 @@
-"""Parties of a room that speak to the relay over ASGI."""
+"""Room participants that send requests to the relay over ASGI."""
 
 import json
 from typing import Any
@@ -14,7 +14,7 @@ CREATE = "/relay/v1/rooms"
 
 
 class Party:
-    """One-time keys and what is done with them."""
+    """A participant with one-time keys."""
 
     def __init__(self) -> None:
         self._key = SigningKey.generate()
@@ -38,13 +38,13 @@ class Party:
         return Envelope.seal(self.sign, **(fields | changes)).encode()
 
     async def visit(self, room: str, round: int = -1, *envelopes: bytes, wait_ms: int = 0) -> Any:
-        """(status, answer) of one call."""
+        """Send one request to the room, and return the status and the body."""
         call = RoomCall(self.name, make_ticket(self.sign, room), round, envelopes, wait_ms)
         return await post(f"{CREATE}/{room}", call.to_json())
 
 
 async def post(path: str, body: Any, token: str = "") -> Any:
-    """(status, answer)."""
+    """Send a JSON request, and return the status and the body."""
     headers = {"Authorization": f"Bearer {token}"} if token else {}
     response = await AsyncClient().post(path, body, content_type="application/json", headers=headers)
     return response.status_code, json.loads(response.content)

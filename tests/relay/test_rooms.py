@@ -1,4 +1,4 @@
-"""Rooms: who gets in, what a slot takes, when a poll is answered, and what ends a room."""
+"""Relay rooms: admission, which messages are accepted, when a long poll returns, and how a room ends."""
 
 import asyncio
 import uuid

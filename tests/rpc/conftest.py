@@ -1,4 +1,4 @@
-"""A vault that tools pay from by JSON-RPC, and a chain that takes what it signs."""
+"""Fixtures for JSON-RPC tests: a vault, a client of its RPC URL, and a fake RPC provider."""
 
 import json
 import uuid
@@ -21,8 +21,12 @@ from tss.models import TssRequest
 
 @dataclass
 class Network:
-    """One node of a chain. sent: what it took; status: of those in blocks, "" for none but `mined`; refuses:
-    what it says to any payment; away: it is off."""
+    """A fake RPC provider.
+
+    `sent` holds the accepted transactions. `status` is the status in their receipts; if it is empty, only
+    those in `mined` have a receipt. `refuses` is an error message for every broadcast, and `away` makes the
+    provider unreachable.
+    """
 
     sent: list[bytes] = field(default_factory=list)
     mined: set[str] = field(default_factory=set)
@@ -71,7 +75,7 @@ class Network:
 
 @dataclass
 class Tool:
-    """What a program does with the URL."""
+    """A client of the vault's JSON-RPC URL."""
 
     site: Site
     network: Network
@@ -86,14 +90,14 @@ class Tool:
         return send(SignedCall("POST", path, "", content, headers))
 
     def ask(self, method: str, *parameters: Any, **headers: str) -> Any:
-        """The result, or the error's code and text."""
+        """Call a method and return its result, or the error's code and message."""
         reply = self.post({"jsonrpc": "2.0", "id": 0, "method": method, "params": parameters}, **headers)
         assert (reply.status, reply.json["id"]) == (200, 0)
         error = reply.json.get("error")
         return (error["code"], error["message"]) if error else reply.json["result"]
 
     def decide(self, decision: str = "approve") -> TssRequest:
-        """What holders say of the newest request, and what comes of it."""
+        """Let the holders approve and sign the newest request, or reject it, and return the request."""
         request = TssRequest.objects.filter(type="Sign").latest("created_at")
         if decision != "approve":
             self.site.signers[0].decide(request, decision)
@@ -110,7 +114,7 @@ def tool(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> Tool:
     monkeypatch.setitem(
         settings.QUORATE, "ETHEREUM_NODES", {1: "https://node.example", 5: "https://five.example"}
     )
-    # People decide between two calls.
+    # Do not wait for approval: in these tests the holders decide between two calls.
     monkeypatch.setattr(waiting, "PATIENCE_S", 0.0)
     site = standing(Site.with_key)
     return Tool(site, network, keys.make_key(actor=SYSTEM, vault=site.vault, name="deploy script"))

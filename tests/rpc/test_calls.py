@@ -1,4 +1,4 @@
-"""What else tools call, in the forms that they have; and who may."""
+"""The JSON-RPC methods other than payments, the accepted forms of a call, and authentication."""
 
 import json
 from datetime import timedelta

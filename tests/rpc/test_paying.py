@@ -1,4 +1,4 @@
-"""A payment by JSON-RPC: asked for by a tool, decided by holders, sent once."""
+"""A JSON-RPC payment is requested by a client, approved by the holders, and broadcast once."""
 
 import pytest
 from django.conf import settings

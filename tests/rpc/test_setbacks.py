@@ -1,4 +1,4 @@
-"""Payments by JSON-RPC that fail, get stuck or are replaced: none pays twice, or blocks its account."""
+"""JSON-RPC payments that fail, get stuck or are replaced never pay twice or block their account."""
 
 import pytest
 
@@ -17,7 +17,7 @@ OTHER = PAYMENT | {"value": "0x2"}
 
 
 def fail(tool: Tool) -> TssRequest:
-    """The newest request, approved, once it is not tried by itself any more."""
+    """Approve the newest request and fail it until it is no longer retried automatically."""
     request = tool.site.approve(TssRequest.objects.filter(type="Sign").latest("created_at"))
     while request.state in (State.APPROVED, State.RUNNING):
         supervisor.fail(tool.site.start(request), actor=SYSTEM, reason="node A is away", blamed=[])

@@ -1,4 +1,4 @@
-"""HashiCorp Vault's transit API: signers for Solana have a vault sign."""
+"""The HashiCorp Vault transit API, through which Solana signers request signatures from a vault."""
 
 import json
 from base64 import b64decode, b64encode

@@ -1,9 +1,9 @@
-"""Drives a live service with Cobo's own SDK: `python -m tests.sdk create`, `introduce`, `new_vault`,
-`share` or `webhooks`.
+"""Scenarios that drive a live coordinator with Cobo's SDK.
 
-Run by the Python of an SDK's virtual environment, with parameters as JSON on standard input (`Client` and
-the parts say which). Prints one JSON object: {"version", "results": {step: answer}, "types": {step: type},
-"errors": {step: exception}}. Only host and response key differ from what the vendor documents.
+Run `python -m tests.sdk create` (or `introduce`, `new_vault`, `share`, `webhooks`) in an SDK's virtual
+environment, with JSON parameters on standard input; `Client` and its subclasses list them. The output is one
+JSON object: {"version", "results": {step: response}, "types": {step: type}, "errors": {step: exception}}.
+Only the host and the response key differ from Cobo's documentation.
 """
 
 import json
@@ -26,7 +26,7 @@ PARTS: dict[str, type[Create] | type[Introduce] | type[NewVault] | type[Share] |
 
 
 def main() -> None:
-    """Run the part that the command line names."""
+    """Run the scenario that the command line names."""
     part = PARTS[sys.argv[1]](json.load(sys.stdin))
     part.run()
     kept = {"results": part.results, "types": part.types, "errors": part.errors}

@@ -1,4 +1,4 @@
-"""What every part of the flow does with the vendor's SDK: call, keep the answer, wait for a request."""
+"""The base class of the SDK scenarios: it calls Cobo's SDK, records responses and waits for requests."""
 
 import json
 import time
@@ -23,10 +23,11 @@ TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
 
 
 class Client:
-    """The SDK with only host and response key changed; results, types and errors by the name of their step.
+    """A scenario that records results, types and errors by step. Only the SDK's host and response key are
+    changed.
 
-    parameters: host (with /v2), secret (hex, Ed25519), response_key (hex), nodes {name: id}; wait_s: how long
-    a request may take (default 60).
+    The parameters are `host` (with /v2), `secret` (hex, Ed25519), `response_key` (hex), `nodes` ({name: id})
+    and `wait_s`, the time that a request may take (default 60).
     """
 
     def __init__(self, parameters: dict[str, Any]) -> None:
@@ -38,7 +39,7 @@ class Client:
         self.mpc = cobo_waas2.WalletsMPCWalletsApi(self.client)
         self.developers = cobo_waas2.DevelopersApi(self.client)
         self.nodes: dict[str, str] = parameters["nodes"]
-        # What the names of vaults and projects begin with.
+        # The prefix for the names of vaults and projects.
         self.label = f"SDK {version('cobo-waas2')}"
         self.wait_s: float = parameters.get("wait_s", 60)
         self.results: dict[str, Any] = {}
@@ -73,9 +74,9 @@ class Client:
     def ask(
         self, vault_id: str, kind: str, target: str, source: str | None = None, names: list[str] | None = None
     ) -> Any:
-        """Create a TSS request; `names` are the source holders, None leaves their choice to the service.
+        """Create a TSS request. `names` are the source holders; with None, the coordinator chooses them.
 
-        source "" is sent, as the vendor's demo backend does with a KeyGen.
+        An empty `source` is sent as it is, as Cobo's demo backend does for a KeyGen.
         """
         body = CreateTssRequestRequest(
             type=TSSRequestType(kind), target_key_share_holder_group_id=target, description=f"SDK {kind}"
@@ -96,7 +97,7 @@ class Client:
         source: str = "",
         names: list[str] | None = None,
     ) -> None:
-        """Create a TSS request and wait for its end; keeps `step` and `step`_end."""
+        """Create a TSS request and wait until it ends. Records the steps `step` and `step`_end."""
         made = self.keep(step, self.ask(vault_id, kind, target, source, names))
         ended = self.until(
             lambda: self.mpc.get_tss_request_by_id(vault_id, made["tss_request_id"]),
@@ -106,7 +107,7 @@ class Client:
             raise SystemExit(f"{step} did not succeed: {self.results[f'{step}_end']}")
 
     def until(self, read: Callable[[], Any], done: Callable[[Any], bool]) -> Any:
-        """What `read` gives once it is `done`, or after `wait_s` seconds."""
+        """Poll `read` until its result is `done` or `wait_s` seconds have passed, and return the result."""
         deadline = time.monotonic() + self.wait_s
         while True:
             answer = read()
@@ -115,7 +116,9 @@ class Client:
             time.sleep(0.1)
 
     def keep(self, step: str, answer: Any) -> Any:
-        """Keep an answer and its type; the SDK gives None for a status that it did not expect, silently."""
+        """Record a response and its type. Fails on None, which the SDK silently returns for an unexpected
+        status.
+        """
         if answer is None:
             raise SystemExit(f"{step}: the SDK understood no answer")
         if isinstance(answer, list):
@@ -130,7 +133,7 @@ class Client:
         return self.results[step]
 
     def fail(self, step: str, call: Callable[[], Any]) -> None:
-        """Keep the exception that the call must raise."""
+        """Record the exception that the call must raise."""
         try:
             answer = call()
         except cobo_waas2.exceptions.ApiException as error:
@@ -151,7 +154,7 @@ def _plain(value: Any) -> Any:
 
 
 def _unknown(value: Any) -> bool:
-    """The SDK reads an enumeration value that it does not know as UNKNOWN, which is the text "None"."""
+    """Return whether the value contains "None", which is how the SDK parses an unknown enum value."""
     if isinstance(value, dict):
         return any(_unknown(item) for item in value.values())
     if isinstance(value, list):

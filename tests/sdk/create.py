@@ -1,4 +1,4 @@
-"""Projects, vaults, holders and KeyGen, and what the service must refuse."""
+"""SDK scenario: projects, vaults, holders and KeyGen, and the requests that the coordinator must reject."""
 
 from typing import Any
 
@@ -19,7 +19,7 @@ MEMBERS = ["alice", "bob", "carol"]
 
 
 class Create(Client):
-    """The calls up to a key; `offline` names a node that does not answer: its request can be cancelled."""
+    """The steps up to a key. `offline` names an unresponsive node, so that its request can be cancelled."""
 
     def __init__(self, parameters: dict[str, Any]) -> None:
         super().__init__(parameters)

@@ -1,4 +1,4 @@
-"""A key from its making to a Recovery, with nodes that join on the way; nothing but the vendor's calls."""
+"""SDK scenario: from KeyGen to Recovery with nodes that join along the way, using only Cobo's API."""
 
 from tests.sdk.client import Client
 

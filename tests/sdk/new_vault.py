@@ -1,4 +1,4 @@
-"""A new vault from its KeyGen to a Recovery, with no step outside the SDK."""
+"""SDK scenario: a new vault from KeyGen to Recovery, with no step outside the SDK."""
 
 from tests.sdk.client import Client
 

@@ -1,4 +1,4 @@
-"""A key's further groups: KeyGenFromKeyGroup, a replaced holder, Recovery, a new Main group, deletion."""
+"""SDK scenario: KeyGenFromKeyGroup, replacing a holder, Recovery, a new Main group, and deleting groups."""
 
 from functools import partial
 from typing import Any
@@ -34,7 +34,7 @@ class Share(Client):
         self.keep("vault_at_the_end", self.mpc.get_mpc_vault_by_id(self.vault_id))
 
     def further_groups(self) -> tuple[str, str, str]:
-        """Two Signing groups and a Recovery group, with source holders named and left to the service."""
+        """Create two Signing groups and a Recovery group, with and without naming the source holders."""
         first = self.group(self.vault_id, ["alice", "dave"], 2, "signing", "SigningGroup")
         self.source_failures(first)
         self.share("signing_key", first, ["alice", "bob"])
@@ -85,7 +85,9 @@ class Share(Client):
         self.keep("recovered_group", self.mpc.get_key_share_holder_group_by_id(self.vault_id, self.main_id))
 
     def native_replace(self, old: str, new: str) -> None:
-        """A call that the vendor does not have, signed and verified by the SDK like all others."""
+        """Replace a holder through an endpoint that Cobo lacks. The SDK still signs and verifies the
+        exchange.
+        """
         call = self.client.param_serialize(
             method="POST",
             resource_path="/vaults/{vault_id}/groups/{group_id}/holders/{tss_node_id}/replace",
@@ -136,7 +138,7 @@ class Share(Client):
         return self.mpc.update_key_share_holder_group_by_id(self.vault_id, group_id, body)
 
     def delete(self, recovery: str, signing: str, last: str) -> None:
-        """Everything may go but the last group that can sign."""
+        """Delete groups. Only the last group that can sign cannot be deleted."""
         for step, group_id in (("deleted_recovery", recovery), ("deleted_signing", signing)):
             self.keep(step, self.mpc.delete_key_share_holder_group_by_id(self.vault_id, group_id))
         self.keep("groups_at_the_end", self.mpc.list_key_share_holder_groups(self.vault_id))

@@ -1,4 +1,4 @@
-"""Webhook endpoints, events, logs, retries and test events."""
+"""SDK scenario: webhook endpoints, events, logs, retries and test events."""
 
 from typing import Any
 
@@ -20,7 +20,7 @@ REQUEST = WebhookEventType("wallets.mpc.tss_request.created")
 
 
 class Webhooks(Client):
-    """receiver: the address of one that answers; nobody: one where nothing listens."""
+    """The webhook steps. `receiver` is a URL that responds, and `nobody` a URL where nothing listens."""
 
     def __init__(self, parameters: dict[str, Any]) -> None:
         super().__init__(parameters)

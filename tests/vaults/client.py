@@ -1,4 +1,4 @@
-"""A client of the compatible API, in-process: signs as the vendor's SDK does and verifies every answer."""
+"""An in-process client of the Cobo-compatible API that signs requests and verifies every response."""
 
 import asyncio
 import json
@@ -27,7 +27,7 @@ def now_ms() -> int:
 
 @dataclass(frozen=True)
 class Reply:
-    """What came back; headers with lower-case names."""
+    """An HTTP response. Header names are in lower case."""
 
     status: int
     headers: dict[str, str]
@@ -39,13 +39,13 @@ class Reply:
 
     @property
     def error(self) -> tuple[int, int, str]:
-        """HTTP status, error_code and field ("" without one)."""
+        """The HTTP status, the `error_code` and the `field` (empty if there is none)."""
         return self.status, self.json["error_code"], self.json.get("field", "")
 
 
 @dataclass(frozen=True)
 class SignedCall:
-    """A call ready to be sent, and sent again."""
+    """A signed HTTP request, which can be sent more than once."""
 
     method: str
     path: str
@@ -55,7 +55,9 @@ class SignedCall:
 
 
 class Client:
-    """secret: 32 bytes, seed (ED25519) or private key (SECP256K1); address: where the calls come from."""
+    """An API client. `secret` is a 32-byte Ed25519 seed or secp256k1 private key; `address` is the client's
+    IP address.
+    """
 
     def __init__(self, secret: str, *, curve: str = "ED25519", address: str = "127.0.0.1") -> None:
         self._secret = bytes.fromhex(secret)
@@ -79,7 +81,11 @@ class Client:
         signed_body: bytes | None = None,
         idempotency_key: str | None = None,
     ) -> SignedCall:
-        """path: as on the wire, no /v2; body: JSON value or bytes; signed_body: what is signed instead."""
+        """Return a signed request.
+
+        `path` is URL-encoded and lacks /v2. `body` is a JSON value or bytes. `signed_body`, if given, is
+        signed in place of the body.
+        """
         content = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
         stamp = str(now_ms() if nonce is None else nonce)
         covered = content if signed_body is None else signed_body
@@ -115,11 +121,10 @@ class Client:
 def send(
     call: SignedCall, *, address: str = "127.0.0.1", host: str = "127.0.0.1", response_key: str = ""
 ) -> Reply:
-    """Send a call and check the signature of the answer. response_key: the one that the client has learnt,
-    hex."""
+    """Send a request and verify the response's signature. `response_key` is the expected key, in hex."""
     reply: Reply = async_to_sync(_exchange)(call, address, host, False)
     if call.path == "/v2" or call.path.startswith("/v2/"):
-        # Of a stream each event is signed by itself.
+        # In a stream each event has its own signature.
         if reply.headers.get("content-type") != "text/event-stream":
             verify(reply, response_key)
         conforms(call.method, call.path, reply.status, reply.headers, reply.body)
@@ -127,12 +132,12 @@ def send(
 
 
 def send_and_lose_the_answer(call: SignedCall) -> None:
-    """Send a call over a connection that breaks before the first byte of the answer."""
+    """Send a request over a connection that breaks before the first byte of the response."""
     async_to_sync(_exchange)(call, "127.0.0.1", "127.0.0.1", True)
 
 
 def verify(reply: Reply, response_key: str = "") -> None:
-    """Raises BadSignatureError, KeyError when the answer is not signed."""
+    """Verify the response's signature. Raises BadSignatureError, or KeyError if the response is unsigned."""
     digest = double_sha256(reply.body + b"|" + reply.headers["biz-timestamp"].encode())
     key = VerifyKey(bytes.fromhex(response_key or public_key()))
     key.verify(digest, bytes.fromhex(reply.headers["biz-resp-signature"]))

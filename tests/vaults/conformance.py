@@ -1,4 +1,4 @@
-"""Whether an answer is one that the OpenAPI document promises; asked for each that a test gets in-process."""
+"""Validation of every response that a test receives in-process against the OpenAPI document."""
 
 import json
 import re
@@ -14,7 +14,7 @@ _PARAMETER = re.compile(r"\{\w+\}")
 
 
 def conforms(method: str, path: str, status: int, headers: dict[str, str], body: bytes) -> None:
-    """Fails for an answer that the document does not describe: its status, its headers or its body."""
+    """Assert that the document describes the response's status, headers and body."""
     template = _template(unquote(path))
     if template is None:
         assert status in (400, 404), f"{method} {path}: the document has no such path"
@@ -36,7 +36,7 @@ def conforms(method: str, path: str, status: int, headers: dict[str, str], body:
 
 @cache
 def document() -> dict[str, Any]:
-    """The document, once."""
+    """Return the OpenAPI document, cached."""
     return openapi.document()
 
 
@@ -44,7 +44,7 @@ def document() -> dict[str, Any]:
 def _patterns() -> list[tuple[re.Pattern[str], str]]:
     return [
         (re.compile(_PARAMETER.sub("[0-9A-Za-z_-]{1,64}", path)), path)
-        # A path without parameters goes before one whose parameter would take its name.
+        # A literal path takes precedence over a path whose parameter would also match.
         for path in sorted(document()["paths"], key=lambda path: path.count("{"))
     ]
 

@@ -1,4 +1,4 @@
-"""Two organisations with keys, nodes, a vault, a group and a request each; and a service signer."""
+"""Fixtures for API tests: two organisations with API keys and nodes, and a service signer."""
 
 import itertools
 from dataclasses import dataclass
@@ -22,7 +22,7 @@ _names = itertools.count(1)
 
 
 def enrol(name: str, organisation: Organisation | None) -> Node:
-    """A node with a real identity; organisation None makes a service signer."""
+    """Enrol a node with a real identity. Without an organisation it is a service signer."""
     service = organisation is None
     code = services.create_enrolment_code(actor=ACTOR, organisation=organisation, name=name, service=service)
     kind = "service" if service else "api"
@@ -31,7 +31,7 @@ def enrol(name: str, organisation: Organisation | None) -> Node:
 
 @dataclass
 class Tenant:
-    """An organisation as its API user sees it."""
+    """An organisation with an API client, and helpers that create objects through the API."""
 
     organisation: Organisation
     api_key: ApiKey
@@ -77,7 +77,7 @@ class Tenant:
         return str(_made(self.client.post("/webhooks/endpoints", body))["endpoint_id"])
 
     def event(self, endpoint_id: str) -> str:
-        """The id of a test event that is to be delivered to the endpoint."""
+        """Trigger a test event for the endpoint and return its id."""
         _made(self.client.post("/webhooks/events/trigger", {"event_type": VAULT_CREATED}))
         newest = self.client.get(f"/webhooks/endpoints/{endpoint_id}/events", "limit=1").json["data"][0]
         return str(newest["event_id"])
@@ -100,13 +100,13 @@ def make_tenant(name: str, *, curve: str = "ED25519") -> Tenant:
 
 @pytest.fixture(autouse=True)
 def documented_parameters(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A view reads no query parameter that the OpenAPI document does not name."""
+    """Fail the test if a view reads a query parameter that the OpenAPI document does not list."""
     read = Call.queries
 
     def queries(call: Call, name: str) -> list[str]:
         view = call._request._request.resolver_match.func.view_class  # type: ignore[union-attr]
         method = "GET" if call._request.method == "HEAD" else call._request.method
-        # A view that describes nothing fails in test_openapi.py, and there only.
+        # A view without any description fails only in test_openapi.py.
         if operation := view.operations.get(method):
             assert name in [each.name for each in operation.query], f"{view.__name__} reads {name}"
         return read(call, name)
@@ -116,7 +116,7 @@ def documented_parameters(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def tenant(transactional_db: None) -> Tenant:
-    # Rationing of audit rows is per process, tests are not.
+    # Audit throttling is per process and would outlive a test.
     rationing.forget()
     return standing(make_tenant, "acme")
 

@@ -1,4 +1,4 @@
-"""The call for a vault's addresses; which ones they are: tests/wire/test_address_list.py."""
+"""The endpoint that lists a vault's addresses. tests/wire/test_address_list.py tests their derivation."""
 
 import pytest
 
@@ -16,7 +16,7 @@ KEYS = [
 
 @pytest.fixture
 def path(tenant: Tenant) -> str:
-    """Of the addresses of a vault with keys."""
+    """The address list's path for a vault that has keys."""
     vault_id = tenant.vault()
     for key in KEYS:
         RootKey.objects.create(

@@ -1,4 +1,4 @@
-"""Registering keys: only what can sign, and no secret in sight."""
+"""Registering API keys: only valid public keys are accepted, and no secret is exposed."""
 
 import pytest
 

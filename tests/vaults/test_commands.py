@@ -1,4 +1,4 @@
-"""The management commands, as a script uses them: JSON out."""
+"""The management commands as scripts use them, with JSON output."""
 
 import io
 import json

@@ -1,4 +1,4 @@
-"""Nodes join with a one-time code."""
+"""Node enrolment with a one-time code."""
 
 from datetime import timedelta
 from typing import Any

@@ -1,4 +1,4 @@
-"""What becomes of a group: deletion, replaced holders, scheduled Refresh, nodes that groups may share."""
+"""Changes to a group: deletion, replacing holders, scheduled Refresh, and nodes shared between groups."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Key share holder groups, their manifests and holders; the service holder's rule."""
+"""Key share holder groups, their manifests and holders, and the restrictions on service signers."""
 
 import pytest
 from django.db import connection

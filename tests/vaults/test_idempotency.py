@@ -1,4 +1,6 @@
-"""The Idempotency-Key header: one request, however often and on whatever connection it is sent (A02-A05)."""
+"""The Idempotency-Key header: a request takes effect once, however often and on whichever connection
+(A02-A05).
+"""
 
 from dataclasses import replace
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""A02-A05 on every POST of the URL map: one key stands for one act, whichever call it is."""
+"""A02-A05 for every POST endpoint: one idempotency key causes one change."""
 
 import json
 import re
@@ -30,7 +30,7 @@ REQUEST = "/wallets/mpc/vaults/{vault_id}/tss_requests"
 
 @dataclass
 class Post:
-    """A call that succeeds once, and that would leave another trace or fail if it ran again."""
+    """A request that succeeds once, and that would change something or fail if it ran again."""
 
     ids: dict[str, str] = field(default_factory=dict)
     body: dict[str, Any] | None = None
@@ -130,7 +130,7 @@ POSTS: dict[str, Callable[[Tenant], Post]] = {
 
 @dataclass
 class Prepared:
-    """A call that is signed anew each time, under one key."""
+    """A request that is signed again for each attempt, with the same idempotency key."""
 
     client: Client
     path: str
@@ -148,7 +148,7 @@ def prepared(request: pytest.FixtureRequest, tenant: Tenant) -> Prepared:
 
 
 def acts() -> list[tuple[str, str]]:
-    """What was done, without what was refused."""
+    """Return the audit events, without denials."""
     return list(AuditRow.objects.exclude(act="api.denied").order_by("sequence").values_list("act", "subject"))
 
 

@@ -1,4 +1,4 @@
-"""Names as people type and paste them: what looks the same is the same, and what nobody sees is refused."""
+"""Names are normalized so that names that look the same are equal, and invisible characters are rejected."""
 
 import pytest
 

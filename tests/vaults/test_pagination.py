@@ -1,4 +1,4 @@
-"""Cursor pages: every row once, forth and back, and no way to bend a cursor."""
+"""Cursor pagination: every row appears once in both directions, and altered cursors are rejected."""
 
 import pytest
 

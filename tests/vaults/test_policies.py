@@ -1,4 +1,4 @@
-"""A vault's policy: the first one is set before there is a key, each later one is a request (R12)."""
+"""Vault policies: the first is set before there is a key, and each later one needs a request (R12)."""
 
 import json
 import tomllib

@@ -1,4 +1,4 @@
-"""Projects and vaults: shapes, names, totals."""
+"""The project and vault endpoints: response shapes, names and totals."""
 
 import time
 from typing import Any

@@ -1,4 +1,4 @@
-"""How fast a key may call: each key by itself, over all processes, and never because Redis is away."""
+"""The API rate limit: per key, shared by all processes, and never triggered by an outage of Redis."""
 
 import logging
 import threading
@@ -28,7 +28,7 @@ def fresh(own_rates: None, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def tenant(transactional_db: None) -> Tenant:
-    """With a key that no other test has: what a key used up outlives the test, in Redis."""
+    """A tenant with its own API key, because a key's usage in Redis outlives the test."""
     return make_tenant("acme")
 
 
@@ -37,7 +37,7 @@ def limit(settings: LazySettings, *, rate: int = 1, burst: int = 5, **more: Any)
 
 
 def use_up(name: str, settings: LazySettings) -> None:
-    """Leave nothing for the next call, however slow a machine is."""
+    """Exhaust the limit, so that the next request is rejected however slow the machine is."""
     if url := settings.QUORATE.get("REDIS_URL"):
         client = redis.Redis.from_url(url)
         seconds, microseconds = client.time()

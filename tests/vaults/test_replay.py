@@ -1,4 +1,4 @@
-"""A signed request runs once; every exact repeat gets the same answer."""
+"""Replay protection: a signed request runs once, and every exact repeat gets the same response."""
 
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""Request signatures: the vendor's worked example, what an honest client may send, and what nobody may."""
+"""API request signatures: Cobo's worked example, and the variants that are accepted or rejected."""
 
 from datetime import timedelta
 

@@ -1,4 +1,4 @@
-"""Who has which role, and what a key of theirs may do: the table alone, without a call (test_scopes.py)."""
+"""The table of roles and their scopes. test_scopes.py tests how the API enforces it."""
 
 import pytest
 

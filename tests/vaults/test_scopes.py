@@ -1,4 +1,4 @@
-"""What a key may do: its scopes, and the role of the member whose key it is."""
+"""API authorization by a key's scopes and by the role of the member who owns the key."""
 
 import pytest
 
@@ -99,7 +99,7 @@ def key_of(tenant: Tenant, scopes: tuple[str, ...], member: Member | None = None
 
 
 def sent(client: Client, call: str) -> Reply:
-    """The answer to a call that names objects which nobody has."""
+    """Send the request with ids that do not exist, and return the response."""
     method, path = call.split()
     return client.send(client.sign(method, path.format(**UNKNOWN)))
 

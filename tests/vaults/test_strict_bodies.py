@@ -1,4 +1,4 @@
-"""What a body may look like, and that nothing of a bad one is applied."""
+"""Strict parsing of request bodies. No part of an invalid body is applied."""
 
 import time
 from typing import Any

@@ -1,4 +1,4 @@
-"""A01: nobody reads or changes what belongs to another organisation, on any path that exists."""
+"""A01, tenant isolation: no endpoint reads or changes the objects of another organisation."""
 
 import itertools
 import re
@@ -88,7 +88,7 @@ UNKNOWN = {
 
 
 def filled(path: str) -> str:
-    """A path of the URL map with the ids of nothing."""
+    """Return the path with ids that do not exist."""
     return _PARAMETER.sub(lambda match: UNKNOWN[match[1]], path)
 
 

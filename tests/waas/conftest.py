@@ -1,4 +1,4 @@
-"""Fixtures of the wallet tests."""
+"""Fixtures for the tests of the wallet API."""
 
 import pytest
 
@@ -10,7 +10,7 @@ from waas.api import transports
 
 @pytest.fixture
 def world(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> World:
-    """A signer that does what the test says, so nobody waits for it."""
+    """A wallet environment. The test drives its signer, so the API does not wait for the signer."""
     rationing.forget()
     monkeypatch.setattr(transports, "_SIGNER_S", 0)
     return standing(World.make)

@@ -1,4 +1,4 @@
-"""What browsers need before a page may call, and before it may read the answer."""
+"""CORS for the wallet API: preflight requests, and the headers that let a page read a response."""
 
 import pytest
 
@@ -15,7 +15,7 @@ SENT = (
 
 
 def ask(path: str, method: str = "POST", names: str = SENT) -> Reply:
-    """As a browser asks before a call."""
+    """Send a CORS preflight request."""
     headers = {
         "Origin": "https://shop.example",
         "Access-Control-Request-Method": method,

@@ -1,4 +1,4 @@
-"""Rooms and calls that come twice, at once or late: one ceremony, one swap."""
+"""Repeated, concurrent and late wallet requests cause one ceremony and one change of share set."""
 
 import json
 from base64 import b64decode

@@ -1,7 +1,7 @@
-"""Every call of the wallets' API with every kind of token.
+"""Every endpoint of the wallet API with every kind of token.
 
-A new call fails until its entry says what a stranger gets: a user of the same environment who names another
-one's objects.
+A new endpoint fails the test until its entry states the response for a user of the same environment who names
+another user's objects.
 """
 
 import json

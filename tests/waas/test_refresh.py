@@ -1,4 +1,4 @@
-"""POST /waas/{walletId}/refresh and the call that takes its share set into use."""
+"""POST /waas/{walletId}/refresh, and the request that activates the new share set."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""What the wallets' API refuses, in the vendor's shapes; never with a 401 for a user whose token is good."""
+"""Errors of the wallet API have Dynamic's shapes, and a user with a valid token never gets a 401."""
 
 import asyncio
 from typing import Any
@@ -26,7 +26,7 @@ NOBODY = "95b11417-f18f-457f-8804-68e361f9164f"
 
 
 def refused(reply: Reply) -> tuple[int, str]:
-    """Status and code, after a look at the shape: {error}, and a code with 404 and 422 only."""
+    """Check the error's shape and return its status and code. Only 404 and 422 have a code."""
     assert reply.json["error"]
     assert set(reply.json) == ({"error", "code"} if reply.status in (404, 422) else {"error"})
     return reply.status, reply.json.get("code", "")

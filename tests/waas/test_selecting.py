@@ -1,4 +1,4 @@
-"""A user with several wallets, share sets and ceremonies gets the one that a call means."""
+"""When a user has several wallets, share sets and ceremonies, each request selects the right one."""
 
 from uuid import UUID
 

@@ -1,5 +1,6 @@
-"""An environment with a user, and a wallet signer in the test's hands whose ceremonies are real ones in
-memory."""
+"""A wallet environment with a user, and a wallet signer that the test drives. Ceremonies are real and run in
+memory.
+"""
 
 import asyncio
 import json
@@ -33,7 +34,7 @@ SIGNER_PATH = "/node/v1/wallets"
 
 @dataclass
 class Holders:
-    """Parties of one share set in index order, and their shares by index."""
+    """The parties of one share set in index order, and their shares by index."""
 
     parties: list[Party]
     shares: dict[int, KeyShare]
@@ -42,7 +43,7 @@ class Holders:
 
 @dataclass
 class World:
-    """Everything that a user's call needs. parties: of the user and the signer, by id."""
+    """Everything that a wallet request needs. `parties` holds the user's and the signer's parties by id."""
 
     organisation: Organisation
     signer: Signer
@@ -62,7 +63,7 @@ class World:
         environments.add_issuer(actor=ACTOR, environment=environment, issuer=own_issuer.issuer())
         return cls(organisation, signer, environment)
 
-    # the user
+    # The user's side.
 
     def token(self, subject: str = "alice", lifetime_s: int = 600) -> str:
         return own_issuer.token(environment=self.environment, subject=subject, lifetime_s=lifetime_s)
@@ -70,7 +71,9 @@ class World:
     def call(
         self, path: str, body: Any = None, *, method: str = "POST", subject: str = "alice", **headers: str
     ) -> Reply:
-        """A call under /waas of the environment; body: JSON or bytes; headers: by name, "_" for "-"."""
+        """Send a request under the environment's /waas. `body` is JSON or bytes; in header names, "_" stands
+        for "-".
+        """
         content = body if isinstance(body, bytes) else b"" if body is None else json.dumps(body).encode()
         given = {"Authorization": f"Bearer {self.token(subject)}", "Content-Type": "application/json"}
         given |= {name.replace("_", "-"): value for name, value in headers.items()}
@@ -81,7 +84,7 @@ class World:
         return [self._party() for _ in range(count)]
 
     def wallet(self, *, chain: str = "EVM", subject: str = "alice", **body: Any) -> str:
-        """A wallet with an active share set; its id."""
+        """Create a wallet with an active share set and return its id."""
         asked = {"chain": chain, "clientKeygenIds": self.client_ids(), **body}
         room = self.opened("create", asked, subject=subject, X_Idempotency_Key=f"{time.monotonic_ns()}")
         self.finish()
@@ -93,14 +96,16 @@ class World:
         return wallet_id
 
     def opened(self, path: str, body: Any = None, **options: Any) -> Any:
-        """A call that opens a room: refused while the signer is away, answered once it has come."""
+        """Open a room and return the response. The request is rejected until the signer has joined, so it is
+        sent twice.
+        """
         assert self.call(path, body, **options).status == 422
         self.join()
         reply = self.call(path, body, **options)
         assert reply.status == 200, reply.body
         return reply.json
 
-    # the signer
+    # The signer's side.
 
     def sync(self, **fields: Any) -> dict[str, Any]:
         empty: dict[str, Any] = {"running": [], "activated": [], "reports": []}
@@ -110,7 +115,7 @@ class World:
         return answer
 
     def report(self, ceremony_id: str, state: str, **fields: Any) -> list[Any]:
-        """What the site has against the report."""
+        """Report a ceremony's state and return the coordinator's errors."""
         empty: dict[str, Any] = {"server_ids": [], "new_server_ids": []}
         empty |= dict.fromkeys(("certificate", "code", "detail", "party"), "")
         item = {"ceremony_id": ceremony_id, "state": state} | empty | fields
@@ -118,7 +123,7 @@ class World:
         return errors
 
     def join(self) -> None:
-        """The signer's parties come to every room that waits for them."""
+        """Let the signer's parties join every room that waits for them."""
         for each in self.sync()["ceremonies"]:
             order = WalletOrder.parse(each["order"].encode())
             known = self.sets.get(order.share_set)
@@ -127,7 +132,7 @@ class World:
             assert self.report(each["ceremony_id"], "joined", server_ids=ids) == []
 
     def finish(self) -> None:
-        """Run every ceremony that makes shares, and report it."""
+        """Run every ceremony that creates shares, and report its success."""
         for each in self.sync()["ceremonies"]:
             order = WalletOrder.parse(each["order"].encode())
             server_ids = self._server_ids(each["ceremony_id"])
@@ -135,7 +140,7 @@ class World:
             assert self.report(each["ceremony_id"], "succeeded", certificate=base64(certificate)) == []
 
     def run(self, order: WalletOrder, server_ids: Iterable[str], **changes: Any) -> Holders:
-        """The ceremony that `order` asks for, among the client's parties and these of the signer."""
+        """Run the ceremony of `order` among the client's parties and the signer's parties `server_ids`."""
         parties = [self.parties[each] for each in sorted((*order.client_ids, *server_ids))]
         source = self.sets.get(order.share_set)
         run = WalletCeremony(_context(order, parties, source, **changes), *_held(source, order))
@@ -156,7 +161,7 @@ class World:
 
 
 class WalletCeremony(ceremony.Ceremony):
-    """A run whose participants are parties of a room."""
+    """A ceremony whose participants are the parties of a room."""
 
     parties: list[Party]
 
@@ -204,6 +209,6 @@ def _held(source: Holders | None, order: WalletOrder) -> tuple[Any, dict[int, Ke
 
 
 def states(wallet_id: str) -> list[str]:
-    """What became of the wallet's share sets, oldest first."""
+    """Return the states of the wallet's share sets, oldest first."""
     sets = ShareSet.objects.filter(wallet__pk=wallet_id).order_by("created_at")
     return list(sets.values_list("state", flat=True))

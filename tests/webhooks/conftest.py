@@ -1,4 +1,4 @@
-"""An organisation with receivers, and deliveries made in the test's own thread."""
+"""Fixtures for webhook tests: an organisation, receivers, and deliveries made in the test's thread."""
 
 import logging
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ from webhooks.models import Delivery, OutboxEvent, WebhookEndpoint
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
-    # Real commits are undone by emptying every table: the fast lane goes without.
+    # Real commits are undone by emptying every table, which is too slow for the fast lane.
     if "tenant" in getattr(item, "fixturenames", ()):
         item.add_marker("slow")
 
@@ -33,7 +33,7 @@ def receiver() -> Iterator[Receiver]:
 
 @pytest.fixture(autouse=True)
 def _quiet(caplog: pytest.LogCaptureFixture) -> None:
-    # Everything that is logged is looked at (W12).
+    # Tests check every log record for secrets (W12).
     caplog.set_level(logging.DEBUG)
 
 
@@ -53,12 +53,12 @@ def emit(tenant: Tenant, number: int = 0, type: str = VAULT_CREATED) -> OutboxEv
 
 
 def deliver(endpoint: WebhookEndpoint) -> None:
-    """Serve the endpoint until nothing is due."""
+    """Deliver to the endpoint until nothing is due."""
     while courier.serve(endpoint.pk):
         pass
 
 
 def state_of(endpoint: WebhookEndpoint) -> list[tuple[str, int]]:
-    """Status and tries of every delivery, oldest event first."""
+    """Return the status and the number of attempts of every delivery, oldest event first."""
     rows = Delivery.objects.filter(endpoint=endpoint).order_by("event_id")
     return list(rows.values_list("status", "tries"))

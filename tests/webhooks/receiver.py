@@ -1,4 +1,4 @@
-"""Webhook receivers: real HTTP servers on loopback that do as they are told and keep what they got."""
+"""Webhook receivers for tests: HTTP servers on loopback that record requests and send chosen responses."""
 
 import socket
 import ssl
@@ -16,7 +16,7 @@ _PATIENCE_S = 60.0
 
 @dataclass(frozen=True)
 class Received:
-    """A request as it came; headers as on the wire; port: the sender's."""
+    """A received request, with its headers as they were sent. `port` is the sender's port."""
 
     path: str
     headers: dict[str, str]
@@ -36,7 +36,7 @@ class Reply:
 
 
 class Receiver:
-    """`answer` decides what a request gets; `wait` waits for the n-th one, without polling."""
+    """An HTTP server that records requests. Set `answer` to choose the response to each."""
 
     def __init__(self, tls: ssl.SSLContext | None = None) -> None:
         self.received: list[Received] = []
@@ -58,8 +58,8 @@ class Receiver:
                 try:
                     reply = receiver._take(request)
                 finally:
-                    connections.close_all()  # of this thread, for an answer that used the database
-                # In one write, or the small packets wait for each other.
+                    connections.close_all()  # `answer` may have opened a database connection in this thread.
+                # Write once, because separate small packets would wait for a delayed ACK.
                 head = [f"HTTP/1.1 {reply.status} X", f"Content-Length: {len(reply.body)}"]
                 head += [f"{name}: {value}" for name, value in reply.headers.items()]
                 self.wfile.write("\r\n".join([*head, "", ""]).encode() + reply.body)
@@ -72,7 +72,7 @@ class Receiver:
             request_queue_size = 64
 
             def handle_error(self, request: Any, client_address: Any) -> None:
-                pass  # a client that goes away, as killed ones do
+                pass  # A killed client disconnects without warning.
 
         self._server = Server(("127.0.0.1", 0), Handler)
         self._scheme = "http"
@@ -91,7 +91,7 @@ class Receiver:
         return f"{self._scheme}://127.0.0.1:{self.port}/hook"
 
     def wait(self, count: int) -> list[Received]:
-        """The requests once there are `count`."""
+        """Wait until `count` requests have arrived, and return them."""
         return self.wait_for(lambda: len(self.received) >= count, f"{count} requests")
 
     def wait_for(self, done: Callable[[], bool], what: str) -> list[Received]:
@@ -113,7 +113,7 @@ class Receiver:
 
 
 class Rude:
-    """A server that speaks as `talk` says, over the bare socket, once for every connection."""
+    """A server that calls `talk` with the raw socket of each connection."""
 
     def __init__(self, talk: Callable[[socket.socket], None]) -> None:
         self._talk = talk
@@ -124,7 +124,7 @@ class Rude:
 
     @property
     def ending(self) -> threading.Event:
-        """Set when the server is to end: a talk that goes on for ever looks at it."""
+        """The event that is set when the server closes. An endless `talk` function must check it."""
         return self._ending
 
     @property
@@ -148,13 +148,13 @@ class Rude:
             try:
                 connection.recv(65536)
                 self._talk(connection)
-            except OSError:  # the client has had enough, as it should
+            except OSError:  # The client has disconnected, as it should.
                 return
 
 
 @contextmanager
 def receiving(count: int = 1) -> Iterator[list[Receiver]]:
-    """Receivers that end with the block."""
+    """Yield `count` receivers, and close them when the block ends."""
     receivers = [Receiver() for _ in range(count)]
     try:
         yield receivers

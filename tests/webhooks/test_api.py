@@ -1,4 +1,4 @@
-"""The calls of webhook endpoints and events, beside what the vendor's SDK shows (tests/live)."""
+"""The API for webhook endpoints and events, beyond what the tests with Cobo's SDK in tests/live cover."""
 
 from typing import Any
 

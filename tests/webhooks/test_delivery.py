@@ -1,4 +1,4 @@
-"""What arrives: once the change is committed, signed in every way, under one id, in a schedule over days."""
+"""Webhook delivery: after the commit, with every kind of signature, under one id, and retried over days."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""W08: an endpoint that is gone or dead is switched off, and its owners hear of it by other ways."""
+"""W08: an endpoint that is gone or keeps failing is disabled, and its owners are notified by other means."""
 
 import json
 from datetime import timedelta
@@ -29,7 +29,7 @@ def admins(tenant: Tenant) -> None:
 
 
 def check_told(mails: list[Any], endpoint: WebhookEndpoint, reason: str) -> None:
-    """By mail, by an event to the other endpoints, in the audit log."""
+    """Assert that an e-mail, an event for the other endpoints and an audit event were created."""
     assert sorted(mail.to for mail in mails) == [["ann@example.com"], ["bob@example.com"]]
     assert str(endpoint.pk) in mails[0].body
     assert reason in mails[0].body

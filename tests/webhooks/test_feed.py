@@ -1,4 +1,4 @@
-"""A reader of the outbox misses nothing and sees nothing twice, whatever order transactions commit in."""
+"""The event feed skips and repeats no event of the outbox, in whatever order transactions commit."""
 
 import itertools
 import random

@@ -1,4 +1,4 @@
-"""W01, W02: where nothing is ever sent to, however the address is written."""
+"""W01, W02, SSRF protection: forbidden destinations are rejected, however their address is written."""
 
 import socket
 from typing import Any

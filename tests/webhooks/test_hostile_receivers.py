@@ -1,4 +1,4 @@
-"""W03, W04, W11, W12: receivers that lead elsewhere, dribble, lie about who they are, or echo secrets."""
+"""W03, W04, W11, W12: receivers that redirect, respond slowly, present a false identity, or echo secrets."""
 
 import contextlib
 import gzip

@@ -1,7 +1,7 @@
-"""T01, W09: workers are killed at random moments, and every event arrives all the same, and no other.
+"""T01, W09: although workers are killed at random, every committed event is delivered, and no other.
 
-Real worker processes on Postgres and Redis deliver to a real receiver, while changes are committed and rolled
-back. Each kill -9 comes in the middle of a delivery, the receiver having read it and not answered yet.
+Real worker processes on Postgres and Redis deliver to a real receiver while changes are committed and rolled
+back. Each SIGKILL comes during a delivery, after the receiver has read the request and before it responds.
 """
 
 import os
@@ -113,7 +113,7 @@ class Killer:
 
 @pytest.fixture
 def redis_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    """A Redis of its own, which this process rings as well: other tests' rings would wake these workers."""
+    """A separate Redis, also for this process, because other tests' notifications would wake these workers."""
     with provide_redis() as server, Connection(server.url) as broker:
 
         def send(task: str, *words: str, queue: str | None = None) -> None:

@@ -1,4 +1,4 @@
-"""What Prometheus is told of the attempts to deliver."""
+"""The Prometheus metrics of webhook delivery attempts."""
 
 from datetime import timedelta
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.embedded
 
 
 def attempts() -> dict[str, float]:
-    """Result to number."""
+    """Return the number of attempts for each result."""
     samples = [sample for family in metrics.collect() for sample in family.samples]
     return {each.labels["result"]: each.value for each in samples if "result" in each.labels}
 

@@ -1,4 +1,4 @@
-"""Nodes online and offline: one event for each change, whoever looks how often."""
+"""Node presence: one event each time a node goes online or offline, however often sweepers check."""
 
 from datetime import timedelta
 
@@ -22,7 +22,7 @@ def announced() -> list[tuple[str, str]]:
 
 
 def look() -> None:
-    """Twice, as two sweepers would."""
+    """Run the presence check twice, as two sweepers would."""
     presence.announce_changes()
     presence.announce_changes()
 

@@ -1,6 +1,7 @@
-"""Starts Celery workers fast: `python -m tests.webhooks.worker_source` imports everything once and forks.
+"""A fork server for Celery workers: `python -m tests.webhooks.worker_source` imports everything once and
+forks.
 
-A line on standard input asks for one more worker, whose process id is the answer. All end with this process.
+Each line on standard input starts a worker, whose process id is printed. All workers end with this process.
 """
 
 import os
@@ -18,14 +19,14 @@ def main() -> None:
     from config.celery import app
 
     app.loader.import_default_modules()
-    # Nobody waits for a worker that was killed.
+    # Reap killed workers automatically.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     for number, _ in enumerate(sys.stdin):
         pid = os.fork()
         if pid == 0:
             signal.signal(signal.SIGCHLD, signal.SIG_DFL)
             die_with_parent()
-            # Standard output is for process ids, and a worker has a banner.
+            # Standard output is reserved for process ids, and a worker prints a banner.
             os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
             os.dup2(2, 1)
             lonely = ["--without-gossip", "--without-mingle", "--without-heartbeat"]

@@ -1,9 +1,9 @@
-"""Test 16: no share, seed or secret nonce of any node is anywhere at the coordinator.
+"""Test 16: no key share, seed or secret nonce of any node reaches the coordinator.
 
-A KeyGen and a KeyGenFromKeyGroup are held in round 0, where every node still has the seeds from which all its
-session secrets follow; then they run to Success and everything that the coordinator has is searched: database
-with mailbox, Redis, logs, HTTP traffic, and the memory of site and worker. The same search finds a planted
-secret in each of these places.
+A KeyGen and a KeyGenFromKeyGroup are paused in round 0, when every node still has the seeds from which all
+its session secrets are derived. They then run to Success, and everything that the coordinator has is
+searched: the database with the mailbox, Redis, logs, HTTP traffic, and the memory of the web process and the
+worker. The same search finds a planted secret in each of these places.
 """
 
 import base64
@@ -55,7 +55,7 @@ def search(stack: Stack) -> Search:
 def secrets_of_a_ceremony(
     stack: Stack, vault_id: str, names: list[str], ask: Callable[[], str]
 ) -> dict[str, bytes]:
-    """What its participants hold in round 0, while one of them is held back; then it runs to Success."""
+    """Collect the participants' secrets while round 0 is paused, then let the ceremony succeed."""
     with stack.proxies["bob"].holding(carries_round(0)) as gate:
         request_id = ask()
         assert gate.hit.wait(60)

@@ -1,6 +1,6 @@
-"""The vendor's JavaScript SDK makes a key on a live service and shares it; only its base path is set.
+"""Cobo's JavaScript SDK creates and reshares a key on a live stack, with only its base path changed.
 
-Node.js and the SDK come from the environment that bin/test makes, not from the machine.
+Node.js and the SDK come from the environment that bin/test creates, not from the machine.
 """
 
 import pytest

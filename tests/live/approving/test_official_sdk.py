@@ -1,4 +1,4 @@
-"""The vendor's own SDK, two lines of it, makes keys on a live service; only host and response key are set."""
+"""Two versions of Cobo's Python SDK create keys on a live stack. Only host and response key differ."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -15,7 +15,7 @@ OFFLINE = "erin"
 
 @pytest.fixture(scope="module")
 def quiet_stack(stack: Stack) -> Iterator[Stack]:
-    """A request that waits for a node that is away can be cancelled; nobody races it."""
+    """A stack with one node offline, so that a request that waits for it can be cancelled without a race."""
     stack.kill(f"node-{OFFLINE}")
     yield stack
     stack.restart(f"node-{OFFLINE}")

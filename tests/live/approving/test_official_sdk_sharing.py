@@ -1,4 +1,4 @@
-"""The vendor's own SDK, two lines of it, gives a key to further groups, recovers it and changes its Main."""
+"""Two versions of Cobo's Python SDK share a key with further groups, recover it and change its Main group."""
 
 from typing import Any
 
@@ -23,7 +23,7 @@ JOINING = ["dave", "erin", "service"]
 
 @pytest.fixture(scope="module", params=ENVIRONMENTS)
 def seen(stack: Stack, request: pytest.FixtureRequest) -> Seen:
-    """Make a key, let the nodes that will join it pin its anchor (R6), and run the part."""
+    """Create a key, pin its trust anchor on the nodes that will join it (R6), and run the SDK scenario."""
     vault_id = stack.vault(f"Shared {request.param}")
     main_id = stack.group(vault_id, ["alice", "bob", "carol"], 2)
     assert stack.finished(vault_id, stack.key_gen(vault_id, main_id))["status"] == "Success"

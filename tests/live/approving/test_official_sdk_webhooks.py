@@ -1,4 +1,4 @@
-"""The vendor's own SDK makes webhook endpoints on a live service, and reads what became of their events."""
+"""Cobo's Python SDK creates webhook endpoints on a live stack and reads the status of their events."""
 
 import json
 from dataclasses import dataclass
@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
 @dataclass(frozen=True)
 class Heard:
-    """What the SDK saw, and what the receiver that it named got."""
+    """The SDK's results, and the webhooks that its receiver got."""
 
     seen: Seen
     url: str

@@ -1,7 +1,7 @@
-"""N02, N03: a participant that signs one thing for some and another for others, and a coordinator that helps.
+"""N02, N03: a participant equivocates, with the help of the coordinator.
 
-Alice's key signs a second message for one slot; the network shows it to bob alone. The ceremony ends before
-any harm, and both signed messages are shown on the request.
+Alice's key signs a second message for the same round, and the network delivers it to bob alone. The ceremony
+aborts before any harm is done, and the request shows both signed messages.
 """
 
 import base64

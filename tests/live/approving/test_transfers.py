@@ -1,4 +1,4 @@
-"""Private keys come in and go out on real processes, between people's own commands (R11, R19; N20, N21)."""
+"""Key import and export on real processes, through the holders' commands (R11, R19; N20, N21)."""
 
 import json
 import subprocess
@@ -19,7 +19,7 @@ RULES = {"creators": {type: ["admin", "robot"] for type in ("Import", "Export", 
 
 
 def bring(stack: Stack, vault_id: str, private_key: str) -> dict[str, Any]:
-    """Alice types a private key at her own node; what it prints for the request."""
+    """Enter a private key on Alice's node, and return the output that the Import request needs."""
     done = subprocess.run(
         stack.nodes["alice"].command("import", "bring", vault_id, "--curve", "secp256k1"),
         cwd=ROOT,

@@ -1,4 +1,4 @@
-"""The live stack with nodes that approve nothing without their operator, for the tests of this folder."""
+"""The live stack for this folder, with nodes that approve nothing without their operator."""
 
 from collections.abc import Iterator
 
@@ -9,7 +9,9 @@ from tests.live.stack import Stack
 
 @pytest.fixture(scope="package", name="stack")
 def asking(stack: Stack) -> Iterator[Stack]:
-    """A test leaves it as it was: every process runs, and nodes have their policy and their card."""
+    """Switch the nodes to manual approval. A test must leave every process running, and policies and cards
+    unchanged.
+    """
     people = [node for name, node in stack.nodes.items() if name != "service"]
     for node in people:
         node.write_policy("ask")

@@ -1,4 +1,4 @@
-"""People in front of a real browser: from the inbox to a key, on a live page, and what they see of a no."""
+"""Approvers in a real browser: from the inbox to a key, live updates of the page, and rejections."""
 
 from collections.abc import Iterator
 

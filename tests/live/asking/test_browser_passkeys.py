@@ -1,6 +1,6 @@
-"""Votes by passkey in a real browser: the page, the coordinator and the holder's own node (R9, R10).
+"""Passkey votes in a real browser, through the page, the coordinator and the holder's node (R9, R10).
 
-Alice's node asks its operator, as nodes do by default: her passkey alone starts nothing.
+Alice's node asks its operator, as nodes do by default, so her passkey alone starts nothing.
 """
 
 import base64
@@ -41,7 +41,9 @@ def desk(stack: Stack, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Tab
 def _registered(
     stack: Stack, browser: Browser, folder: Path, person: str, holder: str, *, hello: bool = False
 ) -> Iterator[Tab]:
-    """hello: the authenticator knows RS256 alone, as Windows Hello on many machines."""
+    """Register a passkey. With `hello`, the authenticator supports only RS256, like Windows Hello on many
+    machines.
+    """
     add_approver(stack, person, holder)
     node = stack.nodes[holder]
     with tab(browser, origin(stack)) as at:
@@ -270,7 +272,7 @@ def _send(at: Tab, request_id: str, body: dict[str, Any]) -> tuple[int, str]:
 
 
 def _vote(stack: Stack, request_id: str, body: dict[str, Any]) -> dict[str, Any]:
-    """What a page sent, in the form in which the coordinator keeps it and shows it to nodes."""
+    """Convert the body that a page sent into the form that the coordinator stores and relays to nodes."""
     response = body["credential"]["response"]
     digest = stack.sql("SELECT digest FROM tss_tssrequest WHERE id = %s", request_id)[0][0]
     return {
@@ -289,7 +291,7 @@ def _hex(text: str) -> str:
 
 
 def _insert(stack: Stack, request_id: str, vote: dict[str, Any]) -> None:
-    """Write a row as somebody who owns the database; the nodes are shown it with their next answer."""
+    """Insert a vote directly into the database. The nodes receive it with their next sync response."""
     stack.sql(
         "INSERT INTO tss_approval (request_id, node_id, kind, decision, reason, signed, received_at)"
         " VALUES (%s, %s, 'passkey', %s, '', %s, now())",

@@ -1,4 +1,4 @@
-"""From an empty vault to a signed payment, on a phone and without a call of the API: real nodes approve."""
+"""From an empty vault to a signed payment in a phone's browser, without the API. Real nodes approve."""
 
 import re
 from collections.abc import Iterator
@@ -63,7 +63,7 @@ def _ask(at: Tab, picture: str) -> None:
 
 
 def _approve(stack: Stack, at: Tab, names: list[str]) -> None:
-    """With the holders' own nodes, while the page is open."""
+    """Approve on the holders' own nodes while the page stays open."""
     request_id = at.page.url.rstrip("/").rpartition("/")[2]
     for name in names:
         stack.nodes[name].call("approve", request_id, "--yes")

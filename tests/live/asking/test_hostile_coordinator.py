@@ -1,7 +1,7 @@
-"""Whoever owns the coordinator's database still cannot make an honest node act (A3; P10, N01, N02, N09).
+"""A compromised coordinator cannot make an honest node act (A3; P10, N01, N02, N09).
 
-The tests write what they like into the database, or between site and node, and read in the nodes' own words
-why they refuse.
+The tests write directly into the database, or alter the traffic between coordinator and node, and check the
+reason that each node gives for refusing.
 """
 
 import json
@@ -172,7 +172,9 @@ def new_request(stack: Stack, name: str) -> tuple[str, str]:
 
 @contextmanager
 def silenced(stack: Stack, *names: str) -> Iterator[None]:
-    """Hold every call of these nodes: the first refusal ends a ceremony, and a test wants one node's."""
+    """Block every request of these nodes. The first refusal ends a ceremony, and a test needs that of one
+    node.
+    """
     with ExitStack() as gates:
         for name in names:
             gates.enter_context(stack.proxies[name].holding(lambda path, _body: path == "/node/v1/sync"))
@@ -266,7 +268,7 @@ def insert_request(
 
 
 def refusal(stack: Stack, request_id: str, name: str) -> str:
-    """The code with which a node refused, as the coordinator was told."""
+    """Return the error code that the node reported to the coordinator."""
 
     def probe() -> list[tuple[Any, ...]]:
         return stack.sql(
@@ -279,7 +281,7 @@ def refusal(stack: Stack, request_id: str, name: str) -> str:
 
 
 def own_verdict(stack: Stack, name: str, request_id: str) -> str:
-    """What a node's own list says of a request: "refused: <code>" and the like."""
+    """Return the request's status in the node's own list, such as "refused: <code>"."""
     for line in stack.nodes[name].call("requests").splitlines():
         if line.startswith(request_id):
             return ":".join(line[52:].split(":")[:2])

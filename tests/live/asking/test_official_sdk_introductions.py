@@ -1,7 +1,7 @@
-"""The vendor's own SDK is the only client, and people approve on nodes with the rules that `join` writes.
+"""Node introductions when Cobo's SDK is the only client and nodes have the policy that `join` writes.
 
-They compare words as seldom as those rules let them: two of them for each node that joins (R5), and who joins
-with one holder (R6).
+Holders compare fingerprints as rarely as that policy allows: two of them for each new node (R5), and the new
+node's operator with one holder (R6).
 """
 
 import re
@@ -31,7 +31,7 @@ RULES = EXAMPLE.replace("# introductions", "introductions").replace("delay = 864
 
 @pytest.fixture
 def nodes(stack: Stack) -> Iterator[dict[str, DemoNode]]:
-    """Those of the key's makers, who have pinned each other, and two that nobody knows."""
+    """The nodes that create the key, which have pinned each other, and two unknown nodes."""
     found = {name: stack.nodes[name] for name in MAIN}
     for name in JOINING:
         found[name] = DemoNode(name, stack.folder / "nodes" / name)
@@ -58,7 +58,7 @@ def _rules(nodes: dict[str, DemoNode]) -> Iterator[None]:
 
 
 class People:
-    """What holders do about what their own nodes say."""
+    """The operators of the nodes, who act on what their own nodes display."""
 
     def __init__(self, stack: Stack, nodes: dict[str, DemoNode]) -> None:
         self.nodes = nodes

@@ -1,4 +1,4 @@
-"""Rules with `requesters`, from the Python client through the coordinator's processes to real nodes (R35)."""
+"""Rules with `requesters`, from the Python client through the coordinator to real nodes (R35)."""
 
 import pytest
 

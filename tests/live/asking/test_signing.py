@@ -1,4 +1,4 @@
-"""Signatures from real processes: every scheme with paths and batches, and a node that dies in the middle."""
+"""Signing on real processes: every scheme with paths and batches, and a node that dies during a ceremony."""
 
 import signal
 from typing import Any
@@ -92,7 +92,7 @@ def test_r23_a_node_killed_in_the_middle_signs_anew_with_other_nonces(stack: Sta
 
 
 def hellos(stack: Stack, request_id: str) -> list[bytes]:
-    """What alice, holder 1, sent in round 0 of each attempt."""
+    """Return the round 0 message of alice, holder 1, for each attempt."""
     rows = stack.sql(
         """SELECT m.envelope FROM tss_message m JOIN tss_ceremony c ON c.session_id = m.ceremony_id
         WHERE c.request_id = %s AND m.round = 0 AND m.type = 1 AND m.sender = 1 ORDER BY c.attempt""",

@@ -1,4 +1,4 @@
-"""Bitcoin's regtest in memory, by Bitcoin's own consensus code, and a wallet that watches a vault there."""
+"""An in-memory Bitcoin regtest chain on Bitcoin Core's consensus code, and watch-only wallets for a vault."""
 
 from collections.abc import Sequence
 from hashlib import sha256
@@ -11,8 +11,8 @@ from embit.script import Script, Witness
 from embit.transaction import Transaction, TransactionInput, TransactionOutput
 
 COIN = 10**8
-_MATURE = 100  # blocks, until what a block pays can be spent
-_ANYBODY = Script(b"\x51")  # can spend it
+_MATURE = 100  # The number of blocks after which a coinbase output can be spent.
+_ANYBODY = Script(b"\x51")  # Anybody can spend this script.
 _EASIEST = bytes.fromhex("ffff7f20")
 
 
@@ -21,7 +21,7 @@ def sha256d(data: bytes) -> bytes:
 
 
 class Regtest:
-    """folder: for its blocks."""
+    """A regtest chain that stores its blocks in `folder`."""
 
     def __init__(self, folder: Path) -> None:
         import pbk
@@ -34,18 +34,18 @@ class Regtest:
         self._time = int(self._chain.best_entry.block_header.timestamp.timestamp())
 
     def fund(self, scripts: Sequence[Script]) -> Transaction:
-        """Pay a bitcoin to each; what does that."""
+        """Pay one bitcoin to each script, and return the transaction."""
         minted = self._mine([TransactionOutput(COIN * len(scripts), _ANYBODY)])
         for _ in range(_MATURE):
             self._mine([])
-        # Wallets spend what a block pays only once they have seen 100 more.
+        # Wallets wait for 100 confirmations of a coinbase output, so an ordinary transaction pays them.
         inputs = [TransactionInput(minted.txid(), 0)]
         paid = Transaction(vin=inputs, vout=[TransactionOutput(COIN, each) for each in scripts])
         assert self.takes(paid)
         return paid
 
     def takes(self, transaction: Transaction) -> bool:
-        """Whether a block with it becomes part of the chain."""
+        """Return whether a block with this transaction is accepted."""
         before = self._height
         self._mine([], transaction)
         return self._height > before
@@ -56,13 +56,15 @@ class Regtest:
         return height
 
     def _mine(self, paid: list[TransactionOutput], *transactions: Transaction) -> Transaction:
-        """paid: to the miner. The transaction that does it; a block that is refused raises nothing."""
+        """Mine a block and return its coinbase transaction, whose outputs are `paid`. An invalid block raises
+        no error.
+        """
         import pbk
 
-        # BIP 141: all transactions with their witnesses.
+        # BIP 141: the commitment covers all transactions with their witnesses.
         witnesses = _root([bytes(32), *(sha256d(each.serialize()) for each in transactions)])
         commitment = Script(b"\x6a\x24\xaa\x21\xa9\xed" + sha256d(witnesses + bytes(32)))
-        # BIP 34: the height comes first, as scripts write numbers, and two bytes are the least.
+        # BIP 34: the coinbase script begins with the height as a script number, and has at least two bytes.
         height = self._height + 1
         size = height.bit_length() // 8 + 1
         number = bytes([0x50 + height]) if height <= 16 else bytes([size]) + height.to_bytes(size, "little")
@@ -87,7 +89,7 @@ def _root(hashes: list[bytes]) -> bytes:
 
 
 class Wallet:
-    """BDK's, which knows a descriptor of a vault and what was paid there, and builds payments."""
+    """A BDK wallet that watches a vault's descriptor and builds payments."""
 
     def __init__(self, descriptor: str) -> None:
         import bdkpython as bdk
@@ -99,7 +101,7 @@ class Wallet:
         )
 
     def receiving(self) -> Script:
-        """Of a new address."""
+        """Return the script of a new receiving address."""
         address = self._wallet.reveal_next_address(self._bdk.KeychainKind.EXTERNAL).address
         return Script(address.script_pubkey().to_bytes())
 
@@ -109,14 +111,14 @@ class Wallet:
         self._wallet.apply_unconfirmed_txs([self._bdk.UnconfirmedTx(tx=sent, last_seen=self._seen)])
 
     def pay(self, amount: int, to: Script) -> str:
-        """The PSBT, in Base64."""
+        """Return the PSBT of a payment, in Base64."""
         payee, paid = self._bdk.Script(to.data), self._bdk.Amount.from_sat(amount)
         built: str = self._bdk.TxBuilder().add_recipient(payee, paid).finish(self._wallet).serialize()
         return built
 
 
 class Account:
-    """One of a vault's, as a program watches it that knows the descriptor and nothing else."""
+    """An account of a vault, as seen by software that knows only its descriptor."""
 
     def __init__(self, descriptor: str) -> None:
         self._descriptor = Descriptor.from_string(descriptor)
@@ -131,7 +133,9 @@ class Account:
 def payment(
     spent: Sequence[tuple[Transaction, int, Descriptor]], paid: Sequence[tuple[int, Script | Descriptor]]
 ) -> PSBT:
-    """spent: outputs of transactions, by position, and who has their keys; paid: to others, or change."""
+    """Return a PSBT. `spent` lists transaction, output index and owner of each input; `paid` lists payments
+    and change.
+    """
     outputs = [
         TransactionOutput(amount, to if isinstance(to, Script) else to.script_pubkey()) for amount, to in paid
     ]

@@ -1,4 +1,4 @@
-"""A vault with money on chains that run here, for the tests of this folder."""
+"""Fixtures for this folder: a vault with funds on locally running chains."""
 
 import sys
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ from tests.live.stack import Stack
 
 @pytest.fixture(scope="package", autouse=True)
 def _libraries() -> None:
-    """Last: some of them are in the tests' own environment too, in versions of its own."""
+    """Append the chain libraries to the path, so that the test environment's own versions take precedence."""
     sys.path += map(str, ROOT.glob(".venv-chains/lib/python*/site-packages"))
 
 
@@ -26,18 +26,18 @@ class Vault:
     id: str
 
     def address(self, chain: str, **query: str) -> dict[str, str]:
-        """The first of its kind: `path` and `address`."""
+        """Return the first address on the chain, as a dict with `path` and `address`."""
         found = self.stack.api.get(f"/vaults/{self.id}/addresses", chain=chain, count="1", **query)
         address: dict[str, str] = found["addresses"][0]
         return address
 
     def sign(self, **sign: Any) -> list[dict[str, str]]:
-        """What a Sign request ends with, ready to send."""
+        """Run a Sign request and return its signed transactions."""
         signed: list[dict[str, str]] = self.ask("Sign", sign=sign)["signed"]
         return signed
 
     def ask(self, type: str, **body: Any) -> dict[str, Any]:
-        """The request at its end."""
+        """Create a request and return it once it has succeeded."""
         return self.finished(self.stack.api.post(f"/vaults/{self.id}/requests", {"type": type, **body}))
 
     def finished(self, asked: dict[str, Any]) -> dict[str, Any]:
@@ -54,7 +54,7 @@ def vault(stack: Stack) -> Vault:
 
 @dataclass(frozen=True)
 class People:
-    """Holders whose nodes ask them."""
+    """The holders of the vault, whose nodes need manual approval."""
 
     stack: Stack
 
@@ -63,7 +63,7 @@ class People:
         return [self.stack.nodes[name] for name in ("alice", "bob", "carol")]
 
     def approve(self) -> None:
-        """What waits, or will soon."""
+        """Wait for a pending request and approve it."""
         request = self._request()
         for node in self.nodes[:2]:
             node.call("approve", request, "--yes")
@@ -107,6 +107,6 @@ def ethereum(stack: Stack) -> Iterator[Ethereum]:
 def order(stack: Stack, vault: Vault, ethereum: Ethereum) -> Order:
     ethereum.fund(vault.address("eth")["address"])
     made: str = stack.manage("rpc", "add", "--vault", vault.id, "--name", "tools")["url"]
-    # The site's own address is for browsers.
+    # The coordinator's public URL is meant for browsers, so use its loopback address.
     login, _, place = made.partition("@")
     return Order(f"http://{login.partition('//')[2]}@127.0.0.1:{stack.port}/{place.partition('/')[2]}")

@@ -1,4 +1,4 @@
-"""A chain of Ethereum in memory, which makes a block of each transaction."""
+"""An in-memory Ethereum chain (anvil) that mines a block for each transaction."""
 
 import json
 import time
@@ -10,51 +10,51 @@ import urllib3
 from quickstart.processes import ROOT
 from tests.wire.payments import call
 
-# Of npm.
+# The npm packages.
 PACKAGES = ROOT / ".venv-chains" / "javascript" / "node_modules"
 
 
 class Ethereum:
-    """url: of anvil."""
+    """A JSON-RPC client for the anvil process at `url`."""
 
     def __init__(self, url: str) -> None:
         self.url = url
 
     def ask(self, method: str, *parameters: Any) -> Any:
         body = {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
-        # Before the first blob anvil makes tables for seconds.
+        # anvil spends seconds on precomputation before the first blob.
         answer = urllib3.request("POST", self.url, json=body, timeout=60.0, retries=False).json()
         assert "error" not in answer, answer["error"]
         return answer["result"]
 
     def fund(self, address: str) -> None:
-        """100 ETH."""
+        """Set the address's balance to 100 ETH."""
         self.ask("anvil_setBalance", address, hex(100 * 10**18))
 
     def balance(self, address: str) -> int:
         return int(self.ask("eth_getBalance", address, "latest"), 16)
 
     def send(self, transaction: bytes) -> dict[str, Any]:
-        """Its receipt, once it is mined and did what it should."""
+        """Broadcast the transaction and return its receipt, asserting that it succeeded."""
         return self._receipt(self.hand_in(transaction))
 
     def hand_in(self, transaction: bytes) -> str:
-        """Its id."""
+        """Broadcast the transaction and return its hash."""
         return str(self.ask("eth_sendRawTransaction", f"0x{transaction.hex()}"))
 
     def deploy(self, artifact: str, *arguments: int | bytes) -> bytes:
-        """Make a contract of a package; its address."""
+        """Deploy a contract from an npm package and return its address."""
         code = json.loads((PACKAGES / artifact).read_text())["bytecode"]
         receipt = self._from_anybody({"data": code + call("", *arguments)[4:].hex()})
         return bytes.fromhex(receipt["contractAddress"][2:])
 
     def run(self, contract: bytes, function: str, *arguments: int | bytes | Sequence[int]) -> None:
-        """Call it as somebody whom it does not know."""
+        """Call a contract's function in a transaction from an unrelated account."""
         data = f"0x{call(function, *arguments).hex()}"
         self._from_anybody({"to": f"0x{contract.hex()}", "data": data})
 
     def _from_anybody(self, transaction: dict[str, str]) -> dict[str, Any]:
-        """Send it from an account that anvil has the key of."""
+        """Send the transaction from one of anvil's own accounts."""
         sender = self.ask("eth_accounts")[0]
         return self._receipt(self.ask("eth_sendTransaction", {"from": sender, **transaction}))
 
@@ -66,6 +66,6 @@ class Ethereum:
         return receipt
 
     def read(self, contract: bytes, function: str, *arguments: int | bytes | Sequence[int]) -> int:
-        """What a function of a contract answers."""
+        """Return the result of a read-only contract call."""
         data = f"0x{call(function, *arguments).hex()}"
         return int(self.ask("eth_call", {"to": f"0x{contract.hex()}", "data": data}, "latest"), 16)

@@ -1,4 +1,4 @@
-"""Bitcoin takes what a vault signed."""
+"""Bitcoin's consensus code accepts the transactions that a vault signs."""
 
 import sys
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""docs/bitcoin.md: a wallet builds payments, its commands have them signed, and Bitcoin mines them."""
+"""The commands of docs/bitcoin.md: a wallet builds payments, the vault signs them, and they are mined."""
 
 import json
 import os
@@ -37,7 +37,7 @@ def example(of: str) -> str:
 
 @pytest.fixture
 def shell(vault: Vault, tmp_path: Path) -> Callable[..., str]:
-    """Runs a line as for who has installed the client and written its file."""
+    """A function that runs a shell command for a user who has installed and configured the client."""
     settings = example('vault = "Treasury"')
     for shown, real in (
         ("https://quorate.example.com", vault.stack.site_url),

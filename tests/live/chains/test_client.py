@@ -1,4 +1,6 @@
-"""The examples of docs/client.md as they stand there, but for the addresses: chains take what they print."""
+"""The examples of docs/client.md, unchanged except for addresses, produce transactions that the chains
+accept.
+"""
 
 import ast
 import asyncio
@@ -20,7 +22,7 @@ PAYEE = "0x52908400098527886E0F7030069857D2E4169EE7"
 
 
 class Page:
-    """Its examples share their names, as for who types one after the other."""
+    """The examples of the page. They share one namespace, as if typed one after the other."""
 
     def __init__(self, vault: Vault, ethereum: Ethereum) -> None:
         real = {

@@ -1,4 +1,4 @@
-"""Ethereum takes what a vault signed."""
+"""Ethereum (anvil) accepts the transactions that a vault signs."""
 
 from dataclasses import replace
 from hashlib import sha256

@@ -1,4 +1,4 @@
-"""Tools as they are published pay from a vault by one URL, while people decide: each payment once."""
+"""Unmodified Ethereum clients pay through a vault's JSON-RPC URL, once per payment, while holders approve."""
 
 import json
 import shutil
@@ -21,12 +21,12 @@ SCRIPT = Path(__file__).with_name("pay.mjs")
 
 
 def script(client: str, order: Order, folder: Path) -> str:
-    """Of Node.js."""
+    """Pay with a Node.js script."""
     return run(NODE, "--input-type=module", "-", given=SCRIPT.read_text(), ORDER=order.of(client))
 
 
 def hardhat(program: str, order: Order, folder: Path) -> str:
-    """A project whose network is the vault. program: of Hardhat's package."""
+    """Pay with a Hardhat project whose network is the vault. `program` is Hardhat's executable."""
     package = PACKAGES / f"hardhat-{program[0]}"
     modern = program[0] == "3"
     network = {"url": order.url, "chainId": order.chain, "httpHeaders": order.headers}
@@ -75,7 +75,7 @@ def tool(request: pytest.FixtureRequest, tmp_path: Path) -> Tool:
 
 @pytest.fixture
 def paid(ethereum: Ethereum, order: Order) -> Iterator[Callable[[], int]]:
-    """How often, since the test began."""
+    """A function that returns the number of payments since the test began."""
     before = ethereum.balance(order.to)
     return lambda: ethereum.balance(order.to) - before
 

@@ -1,4 +1,6 @@
-"""What a tool hears of payments that got stuck, that nodes could not sign, or that it sends itself."""
+"""The JSON-RPC responses for payments that are stuck, that nodes could not sign, or that the client
+broadcasts.
+"""
 
 import json
 from collections.abc import Iterator

@@ -1,4 +1,6 @@
-"""The examples of docs/solana.md: solana-keychain signs by the vault, people decide, and Solana executes."""
+"""The examples of docs/solana.md: solana-keychain signs through the vault, holders approve, and Solana
+executes.
+"""
 
 from base64 import b64decode
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The script of docs/ethereum.md as it stands there: a Safe pays what the vault that owns it has signed."""
+"""The unchanged script of docs/ethereum.md: a Safe executes a payment that its owning vault signed."""
 
 import sys
 
@@ -20,7 +20,7 @@ PAYEE = "0x52908400098527886E0F7030069857D2E4169EE7"
 
 
 def owned_by(owner: str, ethereum: Ethereum) -> str:
-    """The address of a new Safe."""
+    """Deploy a Safe with this owner and return its address."""
     names = "Safe.sol/Safe.json", "proxies/SafeProxyFactory.sol/SafeProxyFactory.json"
     code, factory = (ethereum.deploy(f"{_PACKAGE}/{name}") for name in names)
     owners = call(_SET_UP, [int(owner, 16)], 1, 0, b"", 0, 0, 0, 0)

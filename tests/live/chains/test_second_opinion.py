@@ -1,4 +1,4 @@
-"""eth-account agrees on what is signed: typed data of any type, and transactions."""
+"""Comparison with eth-account: both compute the same bytes to sign for typed data and transactions."""
 
 import importlib
 import json
@@ -23,17 +23,17 @@ KEY = b"\x07" * 32
 
 @pytest.fixture(scope="module", autouse=True)
 def _imported(_libraries: None) -> None:
-    """Before Hypothesis begins, which minds that this changes Python's limit of recursion."""
+    """Import eth-account early: it changes the recursion limit, which Hypothesis objects to during a test."""
     importlib.import_module("eth_account")
 
 
 def _hex(low: int, high: int) -> st.SearchStrategy[str]:
-    """Of so many bytes."""
+    """Return a strategy for hex strings of `low` to `high` bytes."""
     return st.binary(min_size=low, max_size=high).map(lambda data: f"0x{data.hex()}")
 
 
 def _number(low: int, high: int) -> st.SearchStrategy[Any]:
-    """As programs write them."""
+    """Return a strategy for numbers in the notations that clients use."""
     return st.integers(low, high).flatmap(lambda number: st.sampled_from([number, str(number)]))
 
 
@@ -54,7 +54,7 @@ DOMAIN = {"name": "string", "version": "string", "chainId": "uint256", "verifyin
 
 @st.composite
 def documents(draw: st.DrawFn) -> dict[str, Any]:
-    """Structs in a row, each of which has the one after it: eth-account wants all to be used."""
+    """Draw typed data in which each struct contains the next, because eth-account rejects unused types."""
     types: dict[str, list[dict[str, str]]] = {}
     for name in [f"T{number}" for number in range(draw(st.integers(0, 3)), -1, -1)]:
         known = st.tuples(st.sampled_from([*VALUES, *types]), st.sampled_from(["", "", "[]", "[2]", "[][1]"]))

@@ -1,4 +1,4 @@
-"""Solana takes what a vault signed."""
+"""Solana accepts the transactions that a vault signs."""
 
 from typing import Any
 

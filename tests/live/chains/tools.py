@@ -1,4 +1,4 @@
-"""Programs as they are published, run as their users do, and the manual's examples."""
+"""Helpers that run unmodified third-party clients, and the examples of the manual."""
 
 import json
 import os
@@ -15,7 +15,7 @@ NODE = ROOT / ".venv-node" / "bin" / "node"
 
 
 def run(*command: object, given: str = "", folder: Path = PACKAGES.parent, **environment: str) -> str:
-    """What it prints. Raises AssertionError with what it says to its user where it fails."""
+    """Run the command and return its standard output. Raises AssertionError with its output if it fails."""
     done = subprocess.run(
         [str(part) for part in command],
         cwd=folder,
@@ -31,7 +31,7 @@ def run(*command: object, given: str = "", folder: Path = PACKAGES.parent, **env
 
 
 def examples(page: str, language: str, real: Mapping[str, str]) -> list[str]:
-    """Of a page in docs/, as they stand there but for what each reader puts in. real: by what is shown."""
+    """Return the code blocks of a page in docs/. `real` maps each placeholder to its replacement."""
     text = (ROOT / "docs" / page).read_text()
     for shown, value in real.items():
         assert shown in text
@@ -41,7 +41,9 @@ def examples(page: str, language: str, real: Mapping[str, str]) -> list[str]:
 
 @dataclass(frozen=True)
 class Order:
-    """1 wei. chain: that the user means; waits: until it is mined."""
+    """A payment of 1 wei. `chain` is the chain id that the user expects; `waits` makes the client wait until
+    it is mined.
+    """
 
     url: str
     to: str = "0x8617E340B3D01FA5F11F306F4090FD50E238070D"

@@ -1,4 +1,4 @@
-"""Generated PSBTs, judged by BDK wallets that know only the vault's descriptors."""
+"""Generated PSBTs, checked against BDK wallets that know only the vault's descriptors."""
 
 from base64 import b64encode
 from collections import Counter
@@ -74,7 +74,11 @@ class Bitcoin:
         return DECODED
 
     def _compare(self, effects, moves, accounts, honest):
-        """moves: script and change of each input and output; accounts: of the vault's scripts."""
+        """Compare decoded effects with balances.
+
+        `moves` has the script and the balance change of each input and output. `accounts` maps the vault's
+        scripts to their accounts.
+        """
         coin = effects[-1].asset.symbol
         changes, said, strange = Counter(), Counter(), Counter()
         for each in effects:

@@ -1,4 +1,6 @@
-"""A production site made by `quorate setup` and run as its units say, for the tests of this folder."""
+"""Fixtures for this folder: a production coordinator created by `quorate setup` and run from its systemd
+units.
+"""
 
 import json
 import os
@@ -23,7 +25,9 @@ _PATIENCE_S = 120.0
 
 @dataclass
 class Machine:
-    """The machine that the site is set up on. url: where a proxy answers; web_port: of the site itself."""
+    """The machine that hosts the coordinator. `url` is the reverse proxy's URL, and `web_port` the web
+    process's port.
+    """
 
     folder: Path
     url: str
@@ -39,7 +43,7 @@ class Machine:
 
     @property
     def caddyfile(self):
-        """What Caddy reads on this machine."""
+        """The path of Caddy's configuration on this machine."""
         return self.folder / "caddy" / "Caddyfile"
 
     @property
@@ -47,7 +51,7 @@ class Machine:
         return int(self.url.rpartition(":")[2])
 
     def run(self, command, typed="", **changes):
-        """What a command line of the documentation prints; typed: what a person answers."""
+        """Run a shell command with `typed` as its input, and return its output."""
         done = subprocess.run(
             ["sh", "-c", command],
             cwd=self.folder,
@@ -61,11 +65,11 @@ class Machine:
         return done.stdout
 
     def manage(self, command):
-        """What one of the site's management commands prints for scripts."""
+        """Run a management command and return its JSON output."""
         return json.loads(self.run(f"{ROOT}/bin/quorate manage --env {self.environment_file} {command}"))
 
     def start_units(self):
-        """What `systemctl enable --now quorate.target` does, from the files that it would read."""
+        """Start the processes from their unit files, as `systemctl enable --now quorate.target` would."""
         for name in units.PROCESSES:
             text = (self.folder / "units" / f"quorate-{name}.service").read_text()
             (file,) = re.findall(r"^EnvironmentFile=(.+)$", text, re.M)
@@ -74,14 +78,14 @@ class Machine:
         trial.await_ready(self.web_port, "localhost", self.processes)
 
     def start_node(self, name, home):
-        """What `join --start` has systemd do, from the unit that it writes."""
+        """Write the node's unit file and start the node from it, as `join --start` would through systemd."""
         folder = self.folder / f"units-{name}"
         self.run(f"{ROOT}/bin/signer unit --to {folder}", **home)
         words = units.read(folder, "node")
         self.processes.start(f"node-{name}", words, self.environment | home)
 
     def wait_for(self, probe, what):
-        """Ask again until it is true. A process that ended says so at once."""
+        """Poll until `probe` is true. Fails immediately if a process has exited."""
         deadline = time.monotonic() + _PATIENCE_S
         while not probe():
             self.processes.check()
@@ -89,7 +93,7 @@ class Machine:
             time.sleep(0.2)
 
     def proxy(self, name):
-        """The proxy in front of the site, as the file says that the set-up wrote."""
+        """Run the reverse proxy with the configuration that setup wrote."""
         file = {"nginx": self.folder / "etc" / "nginx.conf", "caddy": self.caddyfile}[name]
         number = len(list(self.folder.glob("proxy-*")))
         return proxies.running(
@@ -99,7 +103,7 @@ class Machine:
 
 @contextmanager
 def new_machine(folder):
-    """Postgres and Redis, and nothing of ours yet."""
+    """Yield a machine with Postgres and Redis, on which Quorate is not set up yet."""
     certificate, key = proxies.make_certificate(folder)
     with ExitStack() as resources:
         postgres = resources.enter_context(provide_postgres())
@@ -107,7 +111,7 @@ def new_machine(folder):
         environment |= {
             "DATABASE_ADMIN_URL": _administrator(postgres.url),
             "REDIS_URL": resources.enter_context(provide_redis()).url,
-            # The nodes believe the certificate that the proxy shows.
+            # The nodes trust the proxy's certificate.
             "SSL_CERT_FILE": str(certificate),
         }
         processes = Processes(folder / "logs")
@@ -128,21 +132,21 @@ def new_machine(folder):
 
 @pytest.fixture(scope="package")
 def machine(tmp_path_factory):
-    """One that the tests of this folder share."""
+    """The machine that the tests of this folder share."""
     with new_machine(tmp_path_factory.mktemp("machine")) as made:
         yield made
 
 
 @pytest.fixture(scope="package")
 def printed(machine):
-    """What the set-up said. Afterwards the site runs as its units say."""
+    """Run the setup, start the coordinator from its units, and return the setup's output."""
     text = machine.run(short_way.command("quorate setup", machine))
     machine.start_units()
     return text
 
 
 def _administrator(url):
-    """Another superuser than the test server's own, who has the name that the site's role shall get."""
+    """Create another superuser and return its URL. Rename the first, because setup needs its name."""
     password = "of-nobody-but-this-test"
     other = url.replace(url.split("//")[1].split("@")[0], f"administrator:{password}")
     with psycopg.connect(url, autocommit=True) as connection:

@@ -1,4 +1,4 @@
-"""nginx and Caddy as their example files say, on loopback and with a certificate made for the test."""
+"""nginx and Caddy with the example configurations, on loopback and with a self-signed certificate."""
 
 import socket
 import ssl
@@ -10,7 +10,8 @@ from quickstart.processes import Processes
 from tests.services import programs
 
 _READY_S = 30.0
-# As Debian's own nginx.conf takes the site's file in. Its user must get into the test's private folder.
+# This includes the configuration as Debian's nginx.conf does. nginx runs as root to read the test's private
+# folder.
 _NGINX = """\
 user root;
 daemon off;
@@ -25,7 +26,7 @@ http {{
 }}
 """
 
-# Debian's own Caddyfile: nobody has changed it yet.
+# Debian's default Caddyfile, unchanged.
 EXAMPLE = """\
 # The Caddyfile is an easy way to configure your Caddy web server.
 
@@ -40,7 +41,7 @@ EXAMPLE = """\
 
 
 def make_certificate(folder):
-    """A certificate for localhost that signs itself, and its key."""
+    """Create a self-signed certificate for localhost, and return its path and that of its key."""
     certificate, key = folder / "certificate.pem", folder / "key.pem"
     subject = ("-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost")
     new = ("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes")
@@ -51,7 +52,9 @@ def make_certificate(folder):
 
 @contextmanager
 def running(name, example, port, certificate, key, folder):
-    """The proxy `name` with the file that the set-up wrote; only certificate and interface are the test's."""
+    """Run the proxy `name` with the file that setup wrote. Only the certificate and the interface are
+    changed.
+    """
     folder.mkdir()
     text = example.read_text()
     program = programs.proxy(name)

@@ -1,4 +1,4 @@
-"""The numbered commands of docs/operations.md, and what takes the place of a machine that is not here."""
+"""The numbered commands of docs/operations.md, adapted to the test machine."""
 
 import re
 
@@ -9,7 +9,7 @@ _PAGE = ROOT / "docs" / "operations.md"
 
 
 def numbered():
-    """A command as the page has it -> the numbers of its uses: every holder's own use counts."""
+    """Map each documented command to its step numbers, one for each time that it is run."""
     section = _PAGE.read_text().partition("\n## From nothing to a key\n")[2].partition("\n### ")[0]
     found = {}
     for block in re.findall(r"^```sh\n(.*?)^```$", section, re.M | re.S):
@@ -20,7 +20,9 @@ def numbered():
 
 
 def command(words, machine):
-    """The one with these words, for the test's machine: a checkout, its own folders and port, no systemd."""
+    """Return the command that contains `words`, adapted to a checkout with its own folders and port and no
+    systemd.
+    """
     (documented,) = [each for each in numbered() if f"{words} " in f"{each} "]
     environment = f"--env {machine.environment_file}"
     places = f"--port {machine.web_port} {environment} --units {machine.folder}/units"
@@ -30,7 +32,7 @@ def command(words, machine):
         "quorate manage": f"{ROOT}/bin/quorate manage {environment}",
         "quorate-signer": f"{ROOT}/bin/signer",
         "--caddy": f"--caddy {machine.caddyfile}",
-        # The test starts what the units say.
+        # The test starts the units' commands itself.
         " --start": "",
     }
     for theirs, ours in changes.items():

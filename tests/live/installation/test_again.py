@@ -1,4 +1,4 @@
-"""A second `quorate setup` on a site that runs: it keeps what is there and makes nothing twice."""
+"""A second `quorate setup` on a running coordinator preserves what exists and creates nothing twice."""
 
 import re
 

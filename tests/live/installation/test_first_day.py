@@ -1,6 +1,6 @@
-"""From an empty site to a signed payment, by its people's browsers: beside them only nodes are started.
+"""From an empty coordinator to a signed payment, using only browsers and the commands that start nodes.
 
-Pictures of every step: var/screenshots/first-day-*.png.
+Each step is saved as var/screenshots/first-day-*.png.
 """
 
 import re
@@ -29,7 +29,7 @@ _PATIENCE_MS = 60_000
 
 @dataclass
 class Effort:
-    """What somebody does by hand, and how long all of it takes; looking at pages is left out."""
+    """A count of a user's manual steps and of the total time. Viewing pages is not counted."""
 
     clicks: int = 0
     fields: int = 0
@@ -57,7 +57,7 @@ class Effort:
 
 
 class Person:
-    """Somebody with a browser beside their node, a phone, and an app in which messages arrive."""
+    """A user with a browser next to their node, a phone, and an app that receives notifications."""
 
     def __init__(self, name, machine, browser, resources, kept):
         """kept: steps of which there is a picture."""
@@ -143,7 +143,9 @@ class Person:
 
 @pytest.fixture(scope="module")
 def machine(tmp_path_factory):
-    """An empty site behind its proxy, made by `quorate setup`; `link`: for its first administrator."""
+    """An empty coordinator behind its proxy, created by `quorate setup`. `link` logs in its first
+    administrator.
+    """
     with new_machine(tmp_path_factory.mktemp("first-day")) as made:
         line = short_way.command("quorate setup", made).replace("--holders alice,bob,carol", "")
         printed = made.run(line)
@@ -262,7 +264,7 @@ def _be_written_to(person):
 
 
 def _ask_for_a_vault(ann):
-    """The address of its page."""
+    """Create a vault and return the URL of its page."""
     page = ann.desk.page
     ann.desk.open("/admin/vault/")
     ann.keep("vaults")
@@ -285,7 +287,7 @@ def _ask(ann, step):
 
 
 def _approve_on_a_phone(person, what):
-    """By the last message of their node; what that took, with a browser that is not logged in."""
+    """Approve from the node's latest notification in a logged-out browser, and return the effort."""
     letter = person.next_letter()
     code = re.search(r"Code (\d{3} \d{3})", letter)[1]
     link = letter.split()[-1]
@@ -311,7 +313,7 @@ def _approve_on_a_phone(person, what):
 
 
 def _approve_on_the_node(person, what):
-    """By the link on the request's page."""
+    """Approve on the node's page, through the link on the request's page."""
     person.desk.open("/")
     person.keep(f"{what}-inbox")
     person.desk.page.locator(".q-card h3 a").first.click()

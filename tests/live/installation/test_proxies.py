@@ -1,4 +1,4 @@
-"""The example files for nginx and Caddy, in front of a site: what arrives is what was sent, and at once."""
+"""The example nginx and Caddy configurations pass traffic unchanged and without buffering."""
 
 import json
 import re
@@ -20,7 +20,7 @@ _HELD_BACK_S = 30
 
 @pytest.fixture(params=["nginx", "caddy"])
 def behind(machine, printed, request):
-    """The machine while the proxy answers at the site's own address."""
+    """The machine, with the reverse proxy running at the coordinator's public URL."""
     with machine.proxy(request.param):
         yield machine
 
@@ -32,7 +32,7 @@ def client(printed):
 
 
 def exchange(machine, method, target, body=b"", headers=()):
-    """The answer, its body not read yet. `target` goes out as it is: other clients tidy it up."""
+    """Return the response with its body unread. `target` is sent verbatim; other HTTP clients normalize it."""
     context = ssl.create_default_context(cafile=str(machine.certificate))
     connection = HTTPSConnection("localhost", machine.proxy_port, timeout=_HELD_BACK_S, context=context)
     connection.request(method, target, body, dict(headers))

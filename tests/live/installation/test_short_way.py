@@ -1,4 +1,4 @@
-"""From nothing to a key by the numbered commands of docs/operations.md, in their order."""
+"""From an empty machine to a key, by running the numbered commands of docs/operations.md in order."""
 
 import json
 import re

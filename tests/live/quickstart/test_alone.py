@@ -1,4 +1,4 @@
-"""bin/quickstart on states of its own: where people approve, and where it cannot begin."""
+"""bin/quickstart on fresh state directories: manual approval, and the cases in which it cannot start."""
 
 import json
 import socket

@@ -1,4 +1,4 @@
-"""bin/quickstart, as a person runs it: first run, second run, stopping it, and what goes wrong."""
+"""bin/quickstart as a user runs it: the first run, a second run, stopping it, and failures."""
 
 import json
 import os
@@ -50,7 +50,7 @@ def record(state: Path) -> dict[str, Any]:
 
 @pytest.fixture(scope="module")
 def finished(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
-    """The one demo that goes the whole way: its state and what it printed."""
+    """The state directory and the output of the one demo that runs to its end."""
     state = tmp_path_factory.mktemp("quickstart") / "state"
     done = run(state, "--port", "0")
     assert done.returncode == 0, done.stdout + done.stderr
@@ -59,7 +59,7 @@ def finished(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
 
 @dataclass(frozen=True)
 class SecondRun:
-    """A run on the finished state that stays up; before: the record as it found it."""
+    """A second run on the finished state that keeps running. `before` is the state file at its start."""
 
     process: "subprocess.Popen[str]"
     output: list[str]
@@ -163,7 +163,7 @@ def test_the_wallet_is_refreshed_as_printed(second: SecondRun) -> None:
 
 
 def shell(command: str) -> Any:
-    """What a printed command prints, run as a person would from the checkout."""
+    """Run a command that the demo printed, from the checkout, and return its output."""
     done = subprocess.run(  # noqa: S602
         command, shell=True, cwd=ROOT, env=environment(), capture_output=True, text=True, check=False
     )

@@ -1,4 +1,4 @@
-"""A live site with a wallet signer, shared by the tests of this folder."""
+"""A live coordinator with a wallet signer, shared by the tests of this folder."""
 
 from collections.abc import Iterator
 
@@ -9,6 +9,6 @@ from tests.live.wallets.site import WalletSite, wallet_site
 
 @pytest.fixture(scope="package")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[WalletSite]:
-    """Its processes may be killed; a test starts them again."""
+    """The running coordinator. A test that kills one of its processes must restart it."""
     with wallet_site(tmp_path_factory.mktemp("wallets")) as running:
         yield running

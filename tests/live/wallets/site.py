@@ -1,5 +1,4 @@
-"""A site with a wallet signer in real processes, on the embedded settings: nothing else is needed for
-wallets."""
+"""A coordinator and a wallet signer in real processes, on the embedded settings."""
 
 import json
 import os
@@ -31,7 +30,7 @@ _PATIENCE_S = 60.0
 
 
 class WalletSite:
-    """Start with `start()`, end with `stop()`."""
+    """The processes of the coordinator and the wallet signer. Call `start()` first and `stop()` last."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -60,20 +59,20 @@ class WalletSite:
         self._starter.shutdown()
 
     def user(self, name: str = "phone") -> User:
-        """The demo's user with another device."""
+        """Return the demo's user on the device `name`."""
         return User(f"{self.url}/api/v0", self.environment_id, self.token, self.folder / name)
 
     def manage(self, *arguments: str) -> Any:
         return self._run(python("manage.py", *arguments))
 
     def kill(self, name: str) -> None:
-        """kill -9."""
+        """Send SIGKILL to the process."""
         child = self.processes.children[name]
         os.killpg(child.pid, signal.SIGKILL)
         child.process.wait(10)
 
     def restart(self, name: str) -> None:
-        # From a thread that stays: the kernel ends a child with the thread that started it.
+        # Use a long-lived thread, because the kernel ends a child when the thread that started it exits.
         self._starter.submit(self.processes.restart, name).result()
         self.wait_for(self._answers, "the site")
 
@@ -110,7 +109,7 @@ def wallet_site(folder: Path) -> Iterator[WalletSite]:
 
 
 class Phone:
-    """A device of the demo's user in this process; `restart` is what a crash leaves."""
+    """An in-process device of the demo's user. `restart` keeps only the state that survives a crash."""
 
     def __init__(self, site: WalletSite, name: str = "phone", patience_s: float = 60) -> None:
         self.user, self._folder, self._patience_s = site.user(name), site.folder / "phones" / name, patience_s
@@ -125,7 +124,7 @@ class Phone:
         self.device = Device(self.keys, relay or HttpRelay(self._site.url), self._patience_s)
 
     def create(self, chain: str, shares: int = 1, **options: Any) -> str:
-        """A wallet with an active share set; its id."""
+        """Create a wallet with an active share set and return its id."""
         asked = {"chain": chain, "clientKeygenIds": self.device.new_parties(shares), **options}
         return self.finish(self.user.call("create", asked))
 
@@ -133,7 +132,7 @@ class Phone:
         return self.finish(self.user.call(f"{wallet_id}/refresh"))
 
     def finish(self, room: Any, wish: Wish = Wish()) -> str:  # noqa: B008 - immutable
-        """Take part in what the room is for, and take the new share set into use."""
+        """Take part in the room's ceremony, activate the new share set, and return the wallet id."""
         self.device.join(room["roomId"], wish)
         self.activate(room)
         return str(room["walletId"])

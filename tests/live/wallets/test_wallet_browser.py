@@ -1,4 +1,4 @@
-"""The vendor's wallet SDK, as it is published, in Chromium on a page of another origin."""
+"""Dynamic's unmodified wallet SDK in Chromium, on a page of another origin."""
 
 from collections.abc import Iterator
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -30,7 +30,7 @@ def browser() -> Iterator[Browser]:
 
 
 class Shop(SimpleHTTPRequestHandler):
-    """The application's own site: its page, and the SDK as npm has it."""
+    """The application's web server, which serves its page and the SDK from npm."""
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments, directory=str(MODULES))
@@ -55,7 +55,7 @@ class Shop(SimpleHTTPRequestHandler):
 
 @pytest.fixture
 def shop(browser: Browser) -> Iterator[Page]:
-    """The page, with the SDK loaded. A browser lets only pages of this machine call this machine."""
+    """The page with the SDK loaded. It is on loopback, because browsers let only such pages call loopback."""
     with ThreadingHTTPServer(("127.0.0.1", 0), Shop) as server, browser.new_context() as context:
         Thread(target=server.serve_forever, daemon=True).start()
         page = context.new_page()

@@ -1,4 +1,4 @@
-"""Whoever is killed at whatever step of a refresh: the wallet can sign, with one active share set."""
+"""After any process is killed at any step of a refresh, the wallet can sign and has one active share set."""
 
 from collections.abc import Callable
 
@@ -22,7 +22,7 @@ class Killed(BaseException):
 
 
 class Interrupted(HttpRelay):
-    """The relay as a device sees it that does something when it is about to send its message of `round`."""
+    """A relay client that runs an action just before the device sends its message of `round`."""
 
     def __init__(self, url: str, round: int, act: Callable[[], None]) -> None:
         super().__init__(url)

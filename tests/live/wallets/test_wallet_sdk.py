@@ -1,7 +1,7 @@
-"""The vendor's generated client, and a listener like its wallet SDK's, against a live site; only the base
-path is set.
+"""Dynamic's generated client, and a listener like that of its wallet SDK, against a live coordinator.
 
-Node.js and the client come from the environment that bin/test makes, not from the machine.
+Only the base path is changed. Node.js and the client come from the environment that bin/test creates, not
+from the machine.
 """
 
 import json
@@ -38,14 +38,14 @@ def node(site: WalletSite, mode: str, **fields: Any) -> "subprocess.Popen[str]":
 
 
 def call(site: WalletSite, method: str, **parameters: Any) -> Any:
-    """What the client makes of an answer that it takes for good."""
+    """Call the generated client and return its parsed result."""
     status, body = attempt(site, method, **parameters)
     assert status == 0, (status, body)
     return body
 
 
 def attempt(site: WalletSite, method: str, **parameters: Any) -> tuple[int, Any]:
-    """Status and body of what the client throws; 0 where it does not."""
+    """Call the generated client and return the status and body of its error. The status is 0 on success."""
     given = {"environmentId": site.environment_id, **parameters}
     with node(site, "call", method=method, parameters=given) as process:
         assert process.stdout is not None

@@ -1,4 +1,4 @@
-"""Wallets from their making to a signature with refreshed shares, with every part a real one."""
+"""Wallets from creation to a signature with refreshed shares, with real processes throughout."""
 
 import shutil
 
@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
 def signs(phone: Phone, wallet_id: str, message: str = "hello") -> None:
-    """The wallet signs, and who knows nothing but its address can tell."""
+    """Assert that the wallet signs, and that the signature verifies against its address alone."""
     outcome = phone.sign(wallet_id, message)
     assert outcome.signature is not None
     VerifyKey(b58decode(outcome.address)).verify(message.encode(), outcome.signature.signature)
