@@ -143,8 +143,11 @@ def labels(tables: dict[str, str]) -> list[str]:
 
 
 def paths() -> Iterator[str]:
-    """All but those of the two APIs (test_scopes.py, tests/waas/test_every_call.py), of the jobs
-    (tests/desk/test_permissions.py) and of the tables."""
+    """Yield the path of every page, except those that other tests cover.
+
+    These are the two APIs (test_scopes.py, tests/waas/test_every_call.py), the forms
+    (tests/desk/test_permissions.py) and the admin's model pages.
+    """
     tables = tuple(f"admin/{model._meta.label_lower.replace('.', '/')}/" for model in admin.site._registry)
     for path, _ in patterns(get_resolver()):
         if not path.startswith(("v2/", "api/v0/", "admin/desk/", *tables)):

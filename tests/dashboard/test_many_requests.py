@@ -41,6 +41,6 @@ def test_t07_pages_and_letters_beside_many_requests_that_ended(
 
 
 def cost(act: Callable[[], object]) -> tuple[int, bool]:
-    """Return how many queries `act` makes, and whether any scans all requests. Other tables are small here."""
+    """Return how many queries `act` makes, and whether any scans all requests (the only large table)."""
     queries, scanned = scans(act)
     return queries, "tss_tssrequest" in scanned

@@ -231,7 +231,7 @@ class Stack:
         return str(self.api.post(f"/wallets/mpc/vaults/{vault_id}/tss_requests", body)["tss_request_id"])
 
     def native(self, vault_id: str, type: str, target: str, **fields: Any) -> str:
-        """Create a Refresh, Reshare, RoleChange or PolicyChange through the native API; return its id."""
+        """Create a Refresh, Reshare, RoleChange or PolicyChange by the native API; return its id."""
         body = {"type": type, "target_group_id": target, **fields}
         return str(self.api.post(f"/vaults/{vault_id}/requests", body)["tss_request_id"])
 
@@ -241,7 +241,7 @@ class Stack:
         self.api.post(path, {"new_tss_node_id": self.node_ids[new]})
 
     def pin_anchor(self, vault_id: str, names: list[str], holder: str = "alice") -> None:
-        """Pin the vault's trust anchor, exported by an existing holder, on nodes that will join the key (R6)."""
+        """Pin the trust anchor that `holder` exports on the nodes that will join the key (R6)."""
         anchor = self.nodes[holder].export_anchor(vault_id)
         in_parallel(lambda name: self.nodes[name].pin_anchor(anchor), names)
 

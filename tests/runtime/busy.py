@@ -1,4 +1,4 @@
-"""A task for a real worker: it says that it has begun, and then keeps its message unacknowledged."""
+"""A Celery task that creates a file when it starts, and then blocks with its message unacknowledged."""
 
 import threading
 from pathlib import Path

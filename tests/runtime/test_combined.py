@@ -1,4 +1,4 @@
-"""What several ask for together, and that nobody pays for another's fault."""
+"""The coalescer batches concurrent calls, and the failure of one call does not affect the others."""
 
 import asyncio
 import threading
@@ -12,7 +12,7 @@ PATIENCE = 10.0
 
 
 class Work:
-    """Ten times each; it waits at first until `go_on` is set."""
+    """A batch function that multiplies each item by ten. It blocks until `go_on` is set."""
 
     def __init__(self) -> None:
         self.seen: list[list[int]] = []
@@ -27,7 +27,7 @@ class Work:
 
 
 async def asked_meanwhile(work: Work, combined: "Combined[int, int]", numbers: Sequence[int]) -> list[object]:
-    """The answers to 0 and to these, which come while it is at work on 0."""
+    """Submit 0, submit `numbers` while 0 is being processed, and return all results."""
     first = asyncio.ensure_future(combined(0))
     while not work.seen:
         await asyncio.sleep(0)

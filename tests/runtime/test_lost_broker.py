@@ -1,4 +1,4 @@
-"""A worker outlives its broker, also while it has a task in hand: on real processes."""
+"""A real Celery worker survives the loss of its broker, even while it runs a task."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""/readyz names a worker or a beat that is missing, whatever is left of them: on real processes."""
+"""Heartbeats of real processes: /readyz names a worker or beat that is missing, however it ended."""
 
 import os
 import signal
@@ -46,7 +46,7 @@ def processes(tmp_path, settings):
 
 
 def until_missing(*parts):
-    """Wait until exactly these are named, and the site is ready for all but jobs."""
+    """Wait until /readyz names exactly these processes as missing, and is ready apart from jobs."""
     wanted = {part: "missing" if part in parts else "ok" for part in (signs.WORKER, signs.BEAT)}
     end = time.monotonic() + 90
     while True:

@@ -1,4 +1,4 @@
-"""Who does the database work of async views, and with which connection."""
+"""The thread pool that does the database work of async views, and its connections."""
 
 import asyncio
 import threading

@@ -1,4 +1,4 @@
-"""The limits of waiting stand on the database role, so they hold behind a pooler too."""
+"""Database timeouts are set on the role, so they also apply behind a connection pooler."""
 
 import os
 import secrets
@@ -19,7 +19,7 @@ WANTED = {"statement_timeout": "15s", "lock_timeout": "10s", "idle_in_transactio
 
 @pytest.fixture
 def owner():
-    """The address of a database for its owner, a role without any other right."""
+    """The URL of a database for its owner, a role without other privileges."""
     role = f"owner_{secrets.token_hex(4)}"
     with own_database() as url, psycopg.connect(url, autocommit=True) as admin:
 
@@ -36,7 +36,7 @@ def owner():
 
 
 def limits(url):
-    """What a session has that asks for nothing."""
+    """Return the timeouts of a session that sets none itself."""
     with psycopg.connect(url) as session:
         return {name: session.execute(f"SHOW {name}").fetchone()[0] for name in WANTED}
 

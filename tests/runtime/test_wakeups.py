@@ -1,4 +1,4 @@
-"""The doorbell: who is woken, from where, and what a loss of Redis costs."""
+"""Wake-up notifications: which subscribers are woken, from where, and what happens without Redis."""
 
 import asyncio
 import subprocess
@@ -18,7 +18,7 @@ PATIENCE = 5.0
 
 
 async def rings(key: str, act: Callable[[], object], timeout: float = PATIENCE) -> bool:
-    """Whether a subscriber of `key` is rung after `act` runs in another thread."""
+    """Return whether a subscriber of `key` is woken after `act` runs in another thread."""
     async with wakeups.subscribe(key) as doorbell:
         # The relay's own first subscription rings everybody once: that ring is not the one waited for.
         await doorbell.wait(0.5)

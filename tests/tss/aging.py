@@ -1,7 +1,7 @@
-"""Years in the life of a vault without their cost: signed documents, written into rows and stores.
+"""Helpers that give a vault years of history quickly, by writing signed documents into rows and node stores.
 
-Requests, votes and certificates are those that real code would make and verify; only the shares stay as they
-are, since to deal them takes a second.
+Requests, votes and certificates are those that the real code would create and verify. Only the shares stay
+the same, because dealing them takes a second.
 """
 
 import secrets
@@ -53,8 +53,7 @@ def main_group() -> Group:
 
 
 def refresh_quickly(site: RealSite) -> None:
-    """A Refresh whose requests, votes and rows are real, and whose shares stay as they are: their dealing
-    takes a second."""
+    """Complete a Refresh with real requests, votes and rows, but without dealing new shares."""
     request, ceremony = _started(site, site.ask("Refresh", main_group()))
     certificate = _certify(site, _newest(), context_of(ceremony))
     with patch.object(certificates, "of_messages", return_value=certificate):
@@ -65,7 +64,7 @@ def refresh_quickly(site: RealSite) -> None:
 
 
 def change_policy_quickly(site: RealSite, **policy: Any) -> None:
-    """A PolicyChange of which the nodes know in the end; they do not call meanwhile."""
+    """Complete a PolicyChange and write it into the nodes' stores, without any sync request."""
     request = site.ask("PolicyChange", policy=policy)
     _started(site, request)
     assert fresh(request).state == State.SUCCEEDED
@@ -77,8 +76,11 @@ def change_policy_quickly(site: RealSite, **policy: Any) -> None:
 
 
 def grow_old(site: RealSite, refreshes: int, changes: int) -> None:
-    """So many Refreshes, and changes of policy among them: copies of the last ones that the two methods
-    above made, signed anew and written straight into rows and stores."""
+    """Add `refreshes` Refreshes with `changes` policy changes among them.
+
+    They are newly signed copies of the latest results of `refresh_quickly` and `change_policy_quickly`,
+    written directly into rows and stores.
+    """
     group, vault = main_group(), Vault.objects.get(pk=site.vault.pk)
     refresh = TssRequest.objects.filter(type="Refresh").latest("created_at")
     change = TssRequest.objects.filter(type="PolicyChange").latest("created_at")
@@ -92,7 +94,7 @@ def grow_old(site: RealSite, refreshes: int, changes: int) -> None:
             "manifest_hash": roster.hash(),
             "certificate_hash": certificate.hash(),
         }
-        # Spread evenly.
+        # Spread the policy changes evenly.
         for _ in range((number + 1) * changes // refreshes - number * changes // refreshes):
             new = replace(policy, predecessor=policy.hash())
             intent = Intent.parse(change.intent.encode())
@@ -132,7 +134,7 @@ def grow_old(site: RealSite, refreshes: int, changes: int) -> None:
 
 
 def _remember(node: Node, notes: list[tuple[TssRequest, Certificate | None]]) -> None:
-    """What the node would know, had it taken part; the last note is of a set."""
+    """Store what the node would know had it taken part. The last note must have a certificate."""
     store, key = node.store, node.data_key
     with store.database.transaction():
         for request, certificate in notes[:-1]:
@@ -151,7 +153,7 @@ def _remember(node: Node, notes: list[tuple[TssRequest, Certificate | None]]) ->
 
 
 def _certify(site: RealSite, before: Certificate, context: SessionContext) -> Certificate:
-    """The same shares as a set of this ceremony."""
+    """Return a certificate that presents the same shares as the result of this ceremony."""
     statement = replace(before.statement, context=context, ssid=secrets.token_bytes(32))
     members = [site.nodes[name].identity for name in NAMES]
     prepared = tuple(each.sign(prepared_message(statement)) for each in members)
@@ -160,7 +162,7 @@ def _certify(site: RealSite, before: Certificate, context: SessionContext) -> Ce
 
 
 def _started(site: RealSite, request: TssRequest) -> tuple[TssRequest, Any]:
-    """All holders approve, and a worker starts it."""
+    """Let all holders approve the request, and start it."""
     for name in NAMES:
         if fresh(request).state == State.AWAITING_APPROVAL:
             node = site.nodes[name]
@@ -170,12 +172,12 @@ def _started(site: RealSite, request: TssRequest) -> tuple[TssRequest, Any]:
 
 
 def _newest() -> Certificate:
-    """Of the set that the Main group uses."""
+    """Return the certificate of the Main group's active share set."""
     return Certificate.parse(bytes(ShareSet.objects.get(group=main_group(), active=True).certificate))
 
 
 def _note(node: Node, request: TssRequest, certificate: Certificate) -> None:
-    """What the runner notes of a set that has come to its end, and that the one before was erased."""
+    """Store a completed share set and erase the previous one, as the ceremony runner does."""
     store, own_id, key = node.store, node.identity.node_id, node.data_key
     [before] = store.shares.final_of(str(main_group().id))
     share = replace(open_share(before, own_id, key), statement=certificate.statement)
@@ -200,14 +202,14 @@ def _row(node: Node) -> NodeRow:
 
 
 def _known(node: Node, request: TssRequest) -> None:
-    """The node has judged the request, and the site knows."""
+    """Store the request on the node, and record at the coordinator that the node has verified it."""
     _keep(node, request)
     Voter.objects.filter(request=request, node=node.identity.node_id).update(proofs=Proofs.SOME)
     proved.take(_row(node), [request.digest])
 
 
 def _keep(node: Node, request: TssRequest) -> None:
-    """The node has judged the request, and it is over."""
+    """Store the request on the node as verified and succeeded."""
     node.store.requests.save(
         RequestRecord(
             digest=request.digest,
@@ -236,7 +238,7 @@ def _text(signed: Any) -> str:
 
 
 class _Rows:
-    """Rows of requests that have succeeded, saved all at once; notes: what each node is to remember."""
+    """Rows of succeeded requests, saved in bulk. `notes` holds what each node must store."""
 
     def __init__(self) -> None:
         self.requests: list[TssRequest] = []
@@ -245,7 +247,7 @@ class _Rows:
         self.notes: dict[str, list[tuple[TssRequest, Certificate | None]]] = defaultdict(list)
 
     def copy(self, site: RealSite, of: TssRequest, intent: Intent, texts: dict[str, Any]) -> TssRequest:
-        """The request `of` with this intent, and with new signatures of those who approved it."""
+        """Copy the request `of` with a new intent, and sign its approvals again."""
         number = f"{of.id[:14]}{secrets.randbelow(10**18):018}"
         intent = replace(intent, request_id=number, nonce=secrets.token_bytes(32))
         now = timezone.now()
@@ -277,7 +279,7 @@ class _Rows:
         return made
 
     def share_set(self, site: RealSite, request: TssRequest, certificate: Certificate) -> None:
-        """A set, after the shares of the one before were erased."""
+        """Add a share set, and the holders' statements that they erased the previous one."""
         context = certificate.statement.context
         for before in self.others[ShareSet][-1:]:
             for name in NAMES:
@@ -314,7 +316,7 @@ class _Rows:
 
 
 def _copy(row: Any, **changes: Any) -> Any:
-    """The same row with other values, not saved."""
+    """Return an unsaved copy of the row with `changes` applied."""
     values = {field.attname: getattr(row, field.attname) for field in row._meta.concrete_fields}
     return type(row)(**values | changes)
 

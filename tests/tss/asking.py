@@ -1,4 +1,4 @@
-"""Asking for requests of every type, and looking at what they ask for."""
+"""Helpers that create requests of every type and inspect them."""
 
 from typing import Any
 
@@ -41,7 +41,7 @@ def set_of(group: Group) -> bytes:
 
 
 def sides(request: TssRequest) -> dict[str, str]:
-    """Holder's name -> the votes it has."""
+    """Map each holder's name to its votes: "source", "target" or both."""
     rows = Voter.objects.filter(request=request)
     return {row.name: "source" * row.source + "target" * row.target for row in rows}
 
@@ -52,7 +52,7 @@ def replaced(site: Site, old: Signer, new: Signer) -> None:
 
 
 def policy(site: Site, **changes: Any) -> None:
-    """The vault's policy, changed behind everybody's back."""
+    """Change the vault's policy directly in the database, without a request."""
     vault = Vault.objects.get(pk=site.vault.pk)
     document = VaultPolicy.parse(vault.policy.encode()).to_json() | changes
     vault.policy = VaultPolicy.from_json(document).encode().decode()

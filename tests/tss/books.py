@@ -1,4 +1,4 @@
-"""The four books in which a request's life is kept: row, timeline, outbox, audit chain."""
+"""A consistency check of a request's four records: its row, its timeline, the outbox and the audit log."""
 
 from audit import services as audit
 from audit.models import AuditRow
@@ -8,9 +8,9 @@ from webhooks.models import OutboxEvent
 
 
 def check_books(request: TssRequest, *, chain: bool = True) -> None:
-    """They tell one story: one entry a version, without gaps, in one order.
+    """Assert that all four records have one entry per version, without gaps and in the same order.
 
-    chain: also verify the whole audit chain, which takes its length.
+    With `chain`, also verify the audit log's hash chain, which takes time in proportion to its length.
     """
     stored = fresh(request)
     events = list(RequestEvent.objects.filter(request=request).order_by("version"))

@@ -1,4 +1,4 @@
-"""Fixtures of the workflow tests."""
+"""Fixtures for the tests of requests and ceremonies."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,18 +19,18 @@ __all__ = ["documented_parameters", "other", "service_node", "tenant"]
 
 @pytest.fixture(autouse=True)
 def _no_rationing() -> None:
-    """Rationing of audit rows is per process, tests are not."""
+    """Reset audit throttling, which is per process and would outlive a test."""
     rationing.forget()
 
 
 @pytest.fixture
 def site(db: None, request: pytest.FixtureRequest) -> Site:
-    """Three holders, 2 of 3."""
+    """A coordinator with a 2-of-3 group."""
     return site_for(request)
 
 
 def site_for(request: pytest.FixtureRequest) -> Site:
-    """With the key and the groups already that the fixtures below give to the test."""
+    """Return a cached coordinator that already has the key and groups of the test's other fixtures."""
     groups = [name for name in _SHARED if name in request.fixturenames]
     if groups:
         return standing(_with_groups, *groups)
@@ -46,7 +46,7 @@ def _with_groups(*names: str) -> Site:
     return site
 
 
-# By the fixture's name: the group's type, who joins for it, and which holder of the Main group is in it.
+# For each fixture: the group's type, the holders who join for it, and the Main group's holder who is in it.
 _SHARED = {
     "recovery_group": ("RecoveryGroup", ("Erin", "Frida"), 2),
     "signing_group": ("SigningGroup", ("Dora",), 0),
@@ -55,7 +55,7 @@ _SHARED = {
 
 @pytest.fixture
 def keyed(site: Site) -> Site:
-    """Three holders, 2 of 3, who have made a key."""
+    """A coordinator whose 2-of-3 group has generated its key."""
     return site
 
 
@@ -73,7 +73,7 @@ def signing_group(keyed: Site) -> Group:
 
 @pytest.fixture
 def post(db: None, template: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Post]:
-    """Of a site whose nodes have proved what there is, and call it no more."""
+    """The pushed events of a coordinator whose real nodes are up to date and no longer poll."""
     site = RealSite.keyed(template, tmp_path / "nodes")
     site.succeed("Sign", batch=batch("first"))
     post = Post(site)

@@ -1,4 +1,4 @@
-"""An organisation whose holders are real identities with real protocol machines; only HTTP is missing."""
+"""A coordinator and simulated holders with real identities and real protocol state machines, without HTTP."""
 
 import secrets
 from collections.abc import Callable, Iterable
@@ -53,10 +53,10 @@ def submit_envelope(*, node, data):
 
 @dataclass
 class Signer:
-    """A holder's node: its identity, its row, the machine of the ceremony that it is in, and its shares.
+    """A simulated node: its identity, its shares and the state machine of its current ceremony.
 
-    index: what it calls itself in messages; 0: its place in the ceremony. passkey, label, method,
-    version: what its card says. brought: the private keys that it imports.
+    `index` is the index that it claims in messages; 0 means its real index. `passkey`, `label`, `method` and
+    `version` go on its card. `brought` holds the private keys that it imports.
     """
 
     name: str
@@ -71,7 +71,7 @@ class Signer:
     certificate: Certificate | None = None
     pending: KeyShare | None = field(default=None, repr=False)
     pairs: PendingPairs | None = field(default=None, repr=False)
-    # By the hash of the set's certificate.
+    # Both are keyed by the hash of the share set's certificate.
     shares: dict[bytes, KeyShare] = field(default_factory=dict, repr=False)
     pairs_of: dict[bytes, Pairs] = field(default_factory=dict, repr=False)
     brought: tuple[bytes, ...] = field(default=(), repr=False)
@@ -107,7 +107,7 @@ class Signer:
         vaults.enrol_node(code=code, holder_card=self.card.to_json(), software=VERSION)
 
     def decision(self, request: TssRequest, decision: str = "approve", **changes: Any) -> dict[str, Any]:
-        """A signed decision; `changes` replace fields before signing."""
+        """Return a signed decision. `changes` replace fields before signing."""
         fields: dict[str, Any] = {
             "digest": bytes.fromhex(request.digest),
             "decision": decision,
@@ -121,14 +121,14 @@ class Signer:
         submit_decision(node=self.row, value=self.decision(request, decision, **changes))
 
     def new_card(self, method: str, passkey: Authenticator | None, label: str = "") -> None:
-        """Change the card and give it to the coordinator."""
+        """Change the card and publish it to the coordinator."""
         self.method, self.passkey, self.label, self.version = method, passkey, label, self.version + 1
         cards.publish(node=self.row, value=self.card.to_json())
 
     def passkey_vote(
         self, request: TssRequest, decision: str = "approve", by: Authenticator | None = None, **changes: Any
     ) -> PasskeyApproval:
-        """A vote of its passkey (or of `by`); `changes` replace what is signed."""
+        """Return a vote signed by its passkey, or by `by`. `changes` replace fields before signing."""
         device = by or self.passkey
         assert device is not None
         fields: dict[str, Any] = {
@@ -140,7 +140,7 @@ class Signer:
         return device.vote(**fields)
 
     def hand_in_vote(self, value: dict[str, Any]) -> None:
-        """Give the coordinator a vote of a passkey for this holder."""
+        """Submit a passkey vote for this holder."""
         passkey_votes.vote(actor=SYSTEM, node=self.row, value=value, then=lambda counter: None)
 
     def touch(self, request: TssRequest, decision: str = "approve", **changes: Any) -> None:
@@ -148,14 +148,14 @@ class Signer:
         self.hand_in_vote(self.passkey_vote(request, decision, **changes).to_json())
 
     def place(self, ceremony: Ceremony) -> int:
-        """Its index among the participants; the one that it claims where it is none of them."""
+        """Return its index in the ceremony, or the index that it claims if `index` is set."""
         for participant in any_context_of(ceremony).participants:
             if participant.node_id == self.node_id:
                 return self.index or participant.index
         return self.index
 
     def envelope(self, ceremony: Ceremony, round: int, body: bytes, **changes: Any) -> bytes:
-        """A signed envelope of this participant; `changes` replace fields before signing."""
+        """Return a signed envelope from this participant. `changes` replace fields before signing."""
         fields: dict[str, Any] = {
             "type": ROUND_MESSAGE,
             "session_id": bytes.fromhex(ceremony.session_id),
@@ -171,7 +171,7 @@ class Signer:
         submit_envelope(node=self.row, data=self.envelope(ceremony, round, body, **changes))
 
     def abort(self, ceremony: Ceremony, round: int, **reason: Any) -> None:
-        """reason: the fields of an Abort."""
+        """Send an abort message. `reason` holds the fields of the `Abort`."""
         self.send(ceremony, round, Abort(**reason).encode(), type=ABORT)
 
     def begin(self, ceremony: Ceremony) -> None:
@@ -198,11 +198,11 @@ class Signer:
         self._send_all(ceremony, step)
 
     def answer_signing(self, ceremony: Ceremony) -> None:
-        """Take the others' messages of the round that the machine waits for, and answer."""
+        """Process the others' signing messages of the current round, and send the next message."""
         self._send_all(ceremony, self.machine.receive(self._heard(ceremony)))
 
     def receive(self, ceremony: Ceremony) -> None:
-        """Take the others' messages of the round that the machine waits for, and answer."""
+        """Process the others' messages of the current round, and send the next messages."""
         self._carry_out(ceremony, self.machine.receive(self._heard(ceremony)))
 
     def _heard(self, ceremony: Ceremony) -> dict[int, bytes]:
@@ -216,7 +216,7 @@ class Signer:
         return {each.sender: each.body for each in envelopes if each.sender != self.place(ceremony)}
 
     def statement(self, ceremony: Ceremony, state: str, **changes: Any) -> dict[str, Any]:
-        """A signed statement about the ceremony's set; `changes` replace fields before signing."""
+        """Return a signed statement about the ceremony's set. `changes` replace fields before signing."""
         fields: dict[str, Any] = {
             "state": state,
             "vault_id": str(ceremony.vault_id),
@@ -247,7 +247,7 @@ class Signer:
 
 @dataclass
 class Site:
-    """An organisation with a vault, signers and a MainGroup of them; others join with `join`."""
+    """The coordinator's data for one organisation: a vault, simulated signers and their Main group."""
 
     organisation: Organisation
     actor: Actor
@@ -276,14 +276,14 @@ class Site:
 
     @classmethod
     def with_key(cls, participants: int = 3, threshold: int = 2) -> "Site":
-        """The same, and the group has made its key."""
+        """Return a coordinator whose Main group has generated its key."""
         site = cls.make(participants, threshold)
         site.succeeded()
         site.group.refresh_from_db()
         return site
 
     def join(self, *names: str) -> list[Signer]:
-        """More nodes, members of no group yet."""
+        """Enrol more nodes, which are not in any group yet."""
         signers = [Signer(name) for name in names]
         for signer in signers:
             signer.enrol(self.organisation)
@@ -297,7 +297,7 @@ class Site:
         vault: Vault | None = None,
         signers: Iterable[Signer] = (),
     ) -> Group:
-        """A group of `signers`, or of the site's first ones."""
+        """Create a group of `signers`, by default of the original signers."""
         members = list(signers) or self.signers
         return vaults.create_group(
             actor=self.actor,
@@ -309,7 +309,7 @@ class Site:
         )
 
     def request(self, group: Group | None = None, **changes: Any) -> TssRequest:
-        """A KeyGen of the group, or what `changes` make of it (tss.builders.Wish)."""
+        """Create a KeyGen for the group, or another request if `changes` override fields of `Wish`."""
         target = group or self.group
         fields: dict[str, Any] = {
             "actor": self.actor,
@@ -323,12 +323,12 @@ class Site:
         return next(each for each in (*self.signers, *self.others) if each.node_id == node_id)
 
     def voters(self, request: TssRequest) -> list[Signer]:
-        """Who has a vote: who is only a source holder first."""
+        """Return the signers who have a vote, with those who are only source holders first."""
         rows = request.voters.exclude(source=False, target=False).order_by("target", "pk")
         return [self.signer(row.node_id) for row in rows]
 
     def approve(self, request: TssRequest) -> TssRequest:
-        """Everybody approves who is asked, until that is enough."""
+        """Let the voters approve in turn until the request has enough approvals."""
         for signer in self.voters(request):
             if fresh(request).state == State.AWAITING_APPROVAL:
                 signer.decide(request)
@@ -340,18 +340,18 @@ class Site:
         return self.approve(self.request(group, **changes))
 
     def started(self, group: Group | None = None, **changes: Any) -> Ceremony:
-        """A request that all have approved and whose ceremony is open."""
+        """Create, approve and start a request, and return its ceremony."""
         return self.start(self.approved(group, **changes))
 
     def start_job(self, request: TssRequest) -> None:
-        """Let a worker look at an approved request now; a Sign has begun with its last approval."""
+        """Run the start job of an approved request now. A Sign usually starts with its last approval."""
         if request.type == "Sign" and fresh(request).state != State.APPROVED:
             return
         TssRequest.objects.filter(pk=request.pk).update(look_at=None)
         run_job(JobKind.START_CEREMONY, request.id)
 
     def start(self, request: TssRequest) -> Ceremony:
-        """Run the start job of an approved request; the ceremony of its newest attempt."""
+        """Run the start job of an approved request, and return the ceremony of its latest attempt."""
         self.start_job(request)
         ceremonies = Ceremony.objects.select_related("request__target_group").filter(request=request)
         return ceremonies.latest("attempt")
@@ -365,7 +365,9 @@ class Site:
         assert all(signer.certificate is not None for signer in self.participants(ceremony))
 
     def play(self, ceremony: Ceremony, *, rounds: int) -> None:
-        """Run `rounds` complete rounds: all have sent the next one's message then, if there is one."""
+        """Run `rounds` complete rounds. Afterwards everybody has sent the next round's message, if there is
+        one.
+        """
         participants = self.participants(ceremony)
         for signer in participants:
             signer.begin(ceremony)
@@ -384,13 +386,13 @@ class Site:
         return fresh(ceremony.request)
 
     def finish(self, ceremony: Ceremony) -> TssRequest:
-        """Run it and let the driver see it."""
+        """Run the ceremony, let the driver complete it, and return the request."""
         self.run(ceremony)
         drive(ceremony)
         return fresh(ceremony.request)
 
     def succeeded(self, group: Group | None = None, **changes: Any) -> TssRequest:
-        """A request from its making to its success."""
+        """Create a request, run it until it succeeds, and return it."""
         request = self.finish(self.started(group, **changes))
         assert request.state == State.SUCCEEDED, request.state_reason
         return request
@@ -401,7 +403,7 @@ def fresh(request: TssRequest) -> TssRequest:
 
 
 def and_close(act: Callable[[], object]) -> Callable[[], None]:
-    """`act` for another thread, which then gives its database connection back."""
+    """Wrap `act` for another thread, so that the thread closes its database connection afterwards."""
 
     def run() -> None:
         try:
@@ -413,11 +415,11 @@ def and_close(act: Callable[[], object]) -> Callable[[], None]:
 
 
 def run_job(kind: JobKind, reference: str) -> bool:
-    """What the worker does when it is rung."""
+    """Run a job as a worker does when it is notified."""
     return driver.run(kind, reference)
 
 
 def drive(ceremony: Ceremony) -> bool:
-    """Let the driver look at the ceremony now."""
+    """Run the ceremony's driver job now."""
     Ceremony.objects.filter(pk=ceremony.pk).update(look_at=ceremony.started_at)
     return run_job(JobKind.DRIVE_CEREMONY, ceremony.session_id)

@@ -1,4 +1,4 @@
-"""The letters of a site to its nodes, carried by hand."""
+"""Manual delivery of the events that the coordinator pushes to its nodes."""
 
 from collections import defaultdict
 
@@ -11,7 +11,7 @@ from wire.canonical import parse_json
 
 
 class Post:
-    """Letters on their way. old: those that have arrived."""
+    """The pushed events in transit. `old` holds those that were delivered."""
 
     def __init__(self, site: RealSite) -> None:
         self.site = site
@@ -23,7 +23,7 @@ class Post:
             self.waiting[node_id].append(letters[node_id])
 
     def deliver(self) -> None:
-        """Each node hears what there is for it, and what follows from that."""
+        """Deliver the waiting events, and those that they cause, until none is left."""
         while any(self.waiting.values()):
             for node in self.site.nodes.values():
                 letters = self.waiting.pop(node.identity.node_id, [])

@@ -1,4 +1,4 @@
-"""Calls that race on connections of their own, with random pauses before their statements, from one seed."""
+"""Calls that race on separate connections, with seeded random pauses before their SQL statements."""
 
 import contextlib
 import os
@@ -18,12 +18,12 @@ from vaults.errors import ServiceError
 
 # A failed run prints its seed; the same seed draws the same pauses again.
 SEED = os.environ.get("QUORATE_RACE_SEED") or secrets.token_hex(4)
-# bin/test takes a sample, on both databases; bin/races runs the whole number on Postgres.
+# bin/test runs a few rounds on both databases, and bin/races runs all of them on Postgres.
 ROUNDS = [
     pytest.param(4, id="4", marks=pytest.mark.slow),
     pytest.param(1000, id="1000", marks=[pytest.mark.campaign, pytest.mark.timeout(1800)]),
 ]
-# Where a round takes long.
+# For tests whose rounds are slow.
 FEWER_ROUNDS = [
     pytest.param(3, id="3", marks=pytest.mark.slow),
     pytest.param(250, id="250", marks=[pytest.mark.campaign, pytest.mark.timeout(1800)]),
@@ -56,9 +56,10 @@ class Racers:
             assert not thread.is_alive()
 
     def race(self, *calls: Call, first: int | None = None) -> list[Any]:
-        """Run the calls at once; the result of each, or the refusal that a loser gets.
+        """Run the calls concurrently, and return the result or the refusal of each.
 
-        first: the place of a call that is over before the others begin: what chance brings too seldom.
+        `first` is the index of a call that finishes before the others begin, an order that is too rare by
+        chance.
         """
         self._round += 1
         results: list[Any] = [None] * len(calls)
@@ -87,7 +88,7 @@ class Racers:
         time.sleep(draw.random() * _PAUSE_S)
 
         def pausing(execute: Callable[..., Any], *args: Any) -> Any:
-            # About every fourth statement waits, so that the others get in between.
+            # About every fourth statement is delayed, so that other threads can interleave.
             if draw.random() < 0.25:
                 time.sleep(draw.random() * _PAUSE_S / 4)
             return execute(*args)

@@ -1,4 +1,4 @@
-"""Real nodes on disk around the site's own rows: the node API without HTTP, in the test's transaction."""
+"""Real nodes with stores on disk that use the node API without HTTP, inside the test's transaction."""
 
 import json
 import shutil
@@ -49,10 +49,10 @@ NAMES = ("Alice", "Bob", "Carol")
 
 
 class Direct:
-    """The same signed bytes as over HTTP.
+    """A node transport that passes the same signed bytes as HTTP directly to the handlers.
 
-    refused: errors of the past requests that were handed in; carried: bytes of `sync` calls and answers;
-    answer: the last of these; handed_in: what others waited for, call by call.
+    `refused` holds the errors for uploaded past requests. `carried` counts the bytes of `sync` requests and
+    responses, and `answer` is the latest response. `handed_in` holds the items of each submission.
     """
 
     def __init__(self, identity: Identity) -> None:
@@ -102,7 +102,7 @@ class Direct:
 
 
 class RealSite:
-    """An organisation with a vault whose holders are real nodes that approve by rule."""
+    """An organisation with a vault whose holders are real nodes that approve automatically."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -114,7 +114,9 @@ class RealSite:
 
     @classmethod
     def keyed(cls, template: Path, folder: Path) -> "RealSite":
-        """Alice, Bob and Carol hold a key, 2 of 3; made once in a process, in the folder `template`."""
+        """Return a copy in which Alice, Bob and Carol hold a 2-of-3 key, built once per process in
+        `template`.
+        """
         template = template.with_suffix(".paired" if standing.PAIRED else "")
         site = standing.standing(_make_keyed, template)
         shutil.copytree(template, folder)
@@ -124,7 +126,7 @@ class RealSite:
         return site
 
     def join(self, name: str, *, pinned: bool = True) -> None:
-        """A new node, which everybody pins and which pins everybody."""
+        """Create and enrol a node. With `pinned`, it and all other nodes pin each other."""
         store = open_store(self.folder / name)
         create_node(store, SECRET, "api", CHEAP)
         (self.folder / name / "policy.toml").write_text(DEMO_POLICY)
@@ -139,13 +141,13 @@ class RealSite:
             self.pin(other_name, name)
 
     def pin(self, name: str, other: str) -> None:
-        """What the operator of node `name` does after comparing words."""
+        """Pin `other` on node `name`, as its operator does after comparing fingerprints."""
         node, card = self.nodes[name], self.nodes[other].store.card()
         keys = card.signing_key, card.encryption_key
         node.store.pins.add(Pin(card.node_id, *keys, "api", other, "test", "tester", now_ms()), node.data_key)
 
     def open(self, name: str) -> Node:
-        """Start the node that lies in the site's folder."""
+        """Open and unlock the node's store, and return the node."""
         node = Node.unlock(open_store(self.folder / name), SECRET, self.folder / name)
         node._transport = Direct(node.identity)
         self.nodes[name] = node
@@ -174,7 +176,7 @@ class RealSite:
         return create_request(Wish(actor=actor, vault=vault, type=type, target_group_id=target, **changes))
 
     def run(self, request: TssRequest) -> TssRequest:
-        """Let nodes and workers do what there is, until the request has ended."""
+        """Run nodes and workers until the request has ended."""
         for _ in range(40):
             self.step(request)
             if request.state not in OPEN_STATES:
@@ -182,7 +184,7 @@ class RealSite:
         return request
 
     def step(self, request: TssRequest) -> None:
-        """Each node calls once, then a worker does what is due."""
+        """Sync each node once, then run the jobs that are due."""
         for node in self.nodes.values():
             node.sync_once(0)
         TssRequest.objects.filter(state="Approved").update(look_at=None)
@@ -191,7 +193,7 @@ class RealSite:
         request.refresh_from_db()
 
     def succeed(self, type: str, group: Group | None = None, **changes: Any) -> TssRequest:
-        """A request from its making to its success, of which every node has heard."""
+        """Create a request, run it until it succeeds, and sync every node."""
         request = self.run(self.ask(type, group, **changes))
         assert request.state == "Succeeded", (request.state, request.state_reason, self.logs())
         for node in self.nodes.values():

@@ -25,7 +25,7 @@ def call_of(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[by
 
 
 def hand_in(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()) -> list[str]:
-    """The codes of what was refused."""
+    """Submit the items, and return the error codes of those that were refused."""
     [taken] = calls.hand_in([call_of(signer, decisions, messages)])
     if isinstance(taken, Exception):
         raise taken
@@ -38,13 +38,13 @@ def vote(signer: Signer, request: TssRequest, decision: str = "approve") -> list
 
 @dataclass
 class Rounds:
-    """All that the signers of a ceremony are going to say: by round, each with its one message."""
+    """All messages of a signing ceremony, computed in advance: for each round, one message per signer."""
 
     said: list[list[tuple[Signer, bytes]]] = field(default_factory=list)
 
     @classmethod
     def of(cls, ceremony: Ceremony, signers: Sequence[Signer]) -> "Rounds":
-        """For two signers."""
+        """Compute the messages of a ceremony with two signers."""
         context, made = signing_context_of(ceremony), cls()
         machines, steps = [], []
         for signer in signers:

@@ -1,4 +1,4 @@
-"""Calls of the node API over ASGI, signed as a node signs them."""
+"""Requests to the node API over ASGI, signed as a node signs them."""
 
 import asyncio
 import json
@@ -16,7 +16,7 @@ SYNC, ENROL, PEERS = "/node/v1/sync", "/node/v1/enrol", "/node/v1/peers"
 
 
 async def call(signer: Signer, url: str, content: bytes, **signed: Any) -> tuple[int, dict[str, Any]]:
-    """POST as the signer; `signed` replaces what the signature is made over."""
+    """POST as the signer, and return the status and the body. `signed` overrides the signed fields."""
     fields: dict[str, Any] = {
         "node_id": signer.node_id,
         "method": "POST",
@@ -48,14 +48,14 @@ def body(**changes: Any) -> bytes:
 
 
 def sync(signer: Signer, **changes: Any) -> dict[str, Any]:
-    """One sync call that must succeed."""
+    """Send a sync request that must succeed, and return the response."""
     status, answer = asyncio.run(call(signer, SYNC, body(**changes)))
     assert status == 200, answer
     return answer
 
 
 def lists(answer: dict[str, Any]) -> dict[str, Any]:
-    """What is not empty."""
+    """Return the non-empty fields of a response, without `server_time`."""
     return {name: value for name, value in answer.items() if value and name != "server_time"}
 
 

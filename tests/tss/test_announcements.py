@@ -1,4 +1,4 @@
-"""Every change that a consumer may care about has its event, beside those of the request itself."""
+"""Every change that a webhook consumer may need emits an event, in addition to the request's own events."""
 
 from collections import Counter
 from typing import Any
@@ -12,7 +12,7 @@ from webhooks.models import OutboxEvent
 
 
 class News:
-    """What was emitted since it was asked last, without the requests' own events."""
+    """A collector of the events since it was last read, without the requests' own events."""
 
     def __init__(self) -> None:
         self._seen = 0

@@ -1,4 +1,4 @@
-"""Holders' decisions: whose signature counts, over what, when, and once."""
+"""Holders' signed decisions: whose signature counts, over which digest, until when, and only once."""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.embedded
 
 
 def refused(site: Site, signer: Signer, value: dict[str, Any]) -> str:
-    """The code of the refusal, which changed nothing."""
+    """Return the error code for the decision, after checking that nothing changed."""
     before = (Approval.objects.count(), RequestEvent.objects.count(), TssRequest.objects.get().version)
     with pytest.raises(ItemRefused) as caught:
         submit_decision(node=signer.row, value=value)

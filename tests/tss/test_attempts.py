@@ -1,4 +1,4 @@
-"""A failed attempt and what follows it: who is left out, and what goes on by itself (R20, R21)."""
+"""Failed ceremony attempts: which nodes are excluded next, and what is retried automatically (R20, R21)."""
 
 import pytest
 from pytest_django import Settings
@@ -17,7 +17,7 @@ from vaults.models import Group, Vault
 
 @pytest.fixture
 def keyed(db: None) -> Site:
-    """Main is 2 of 4, and all four approve: two dealers have a stand-in each."""
+    """A 2-of-4 Main group in which all four approve, so that each of the two dealers has a substitute."""
     site = standing(Site.with_key, 4)
     policy = site.vault.policy.replace('"required_approvals":2', '"required_approvals":4')
     assert policy != site.vault.policy

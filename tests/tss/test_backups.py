@@ -1,4 +1,4 @@
-"""What nodes say about their backups, and what people see of it: D06 is red before it matters."""
+"""The backup status that nodes report and users see. The D06 warning appears before a backup is needed."""
 
 import re
 import time
@@ -37,7 +37,7 @@ def current(group: Group) -> str:
 
 
 def say(signer: Signer, hashes: list[str], *, made: int = 0, drilled: int | None = None) -> None:
-    """The node's next call, however soon it comes."""
+    """Send the node's next sync request with this backup status, however soon after the last."""
     rationing.forget()
     drill = None if drilled is None else {"time": drilled, "sets": hashes}
     sync(signer, backups={"backup": {"time": made or now(), "sets": hashes}, "drill": drill})

@@ -1,4 +1,4 @@
-"""Nodes that are behind are shown the set in use; a database that is behind starts nothing (R30)."""
+"""Nodes that are behind receive the active share set, and an outdated database starts nothing (R30)."""
 
 from base64 import b64decode
 

@@ -1,4 +1,4 @@
-"""Clocks that differ, and one that is set: nobody is blamed for them, and nothing waits for one."""
+"""Clock skew and clock jumps cause no node to be blamed and no request to be delayed."""
 
 import time
 from datetime import UTC, datetime, timedelta

@@ -1,4 +1,4 @@
-"""manage.py create_key: a first key asked for in one command, which may be repeated at any time."""
+"""`manage.py create_key` requests a first key in one command, which can be repeated at any time."""
 
 import io
 import json

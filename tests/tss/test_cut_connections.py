@@ -1,6 +1,6 @@
-"""T05: the database ends a connection in the middle of a change of a request: all of it happened, or nothing.
+"""T05: when the database drops a connection during a change of a request, all or none of it happens.
 
-On Postgres, which really ends it: `pg_terminate_backend` before each statement in turn.
+The tests need Postgres: they call `pg_terminate_backend` before each statement in turn.
 """
 
 import threading
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
 
 
 def cut_before(statement: int, act: Callable[[], object]) -> bool:
-    """Do `act` on another connection, which ends before its nth statement; whether there was an nth."""
+    """Run `act` on a connection that is dropped before its nth statement; return whether it had that many."""
     numbers = count(1)
     failures: list[BaseException] = []
     cut = threading.Event()
@@ -49,7 +49,7 @@ def cut_before(statement: int, act: Callable[[], object]) -> bool:
 
 
 def _terminate(pid: int) -> None:
-    """From a third connection, as an operator would."""
+    """Terminate the backend from a third connection, as an operator would."""
 
     def run() -> None:
         try:
@@ -66,7 +66,7 @@ def _terminate(pid: int) -> None:
 
 
 def cut_everywhere(act: Callable[[], object], unchanged: Callable[[], None]) -> int:
-    """Cut `act` before its first statement, then before its second, until it gets through; how many cuts."""
+    """Drop the connection before each statement of `act` in turn, and return the number of drops."""
     for statement in count(1):
         if not cut_before(statement, act):
             return statement - 1

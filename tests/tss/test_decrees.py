@@ -1,4 +1,4 @@
-"""Requests that run no ceremony: a vault's policy (R12), and which group is Main (R16)."""
+"""Governance changes, which run no ceremony: a vault's policy (R12), and which group is Main (R16)."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The first round of a signature travels with the approvals, and a hostile site gets nothing from that."""
+"""The first signing round is sent with the approvals, and a hostile coordinator gains nothing from it."""
 
 import json
 from base64 import b64decode, b64encode
@@ -36,7 +36,7 @@ def said(node: Node) -> list[Envelope]:
 
 
 def hear(post: Post, *names: str) -> None:
-    """These take what there is for them, once."""
+    """Deliver the waiting events to these nodes, once."""
     for name in names:
         node = post.site.nodes[name]
         node.hear([news(each) for each in post.waiting.pop(node.identity.node_id, [])])
@@ -195,14 +195,14 @@ def test_r22_what_the_mailbox_would_refuse_begins_nothing(
 
 
 def start_for(post: Post, name: str) -> Letter:
-    """The order to start that waits for the node, which hears nothing else."""
+    """Return the start order that waits for the node. Nothing else is delivered to it."""
     waiting = post.waiting.pop(post.site.nodes[name].identity.node_id)
     (found,) = [each for each in map(json.loads, waiting) if "starts" in each]
     return cast(Letter, found)
 
 
 def refused(post: Post, name: str, letter: Letter) -> str:
-    """How the node answers it; and it says nothing of the session."""
+    """Deliver the event, assert that the node sends no message, and return its refusal code, if any."""
     node = post.site.nodes[name]
     before = len(said(node))
     node.hear([news(json.dumps(letter))])

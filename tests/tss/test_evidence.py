@@ -1,4 +1,4 @@
-"""Evidence that nodes hand in: kept when it cannot be honest, refused when it can (R22, N02, N03)."""
+"""Evidence from nodes is stored if it proves misbehaviour, and rejected otherwise (R22, N02, N03)."""
 
 from typing import Any
 

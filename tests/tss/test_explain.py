@@ -1,4 +1,4 @@
-"""Why a request is where it is: for every state, in words and codes; and what others check it by."""
+"""The explanation of a request in every state, as text and codes, and the data for verifying it."""
 
 import base64
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""A15: approvals and requests of people who were disabled or demoted meanwhile."""
+"""A15: approvals and requests are flagged if their user has since been disabled or demoted."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Migration 0014 takes indexes away, and none that a foreign key needs."""
+"""Migration 0014 removes indexes, but none that a foreign key needs."""
 
 import pytest
 from django.apps import apps
@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
 
 
 def indexes() -> dict[str, dict[str, list[str]]]:
-    """Table -> name -> columns."""
+    """Return the columns of each index, by table and index name."""
     tables = [model._meta.db_table for model in apps.get_app_config("tss").get_models()]
     with connection.cursor() as cursor:
         found = {table: connection.introspection.get_constraints(cursor, table) for table in tables}

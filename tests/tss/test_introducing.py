@@ -1,4 +1,4 @@
-"""People compare a new node's words on t nodes, and the others hear of it through the site (R5)."""
+"""Introductions: t nodes compare a new node's fingerprint, and the coordinator tells the others (R5)."""
 
 from dataclasses import replace
 from pathlib import Path

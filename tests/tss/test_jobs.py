@@ -1,4 +1,4 @@
-"""Due work: one worker at a time, no harm from the one that slept, and a sweeper for what was lost."""
+"""Jobs: one worker holds the lease, a worker with an expired lease does no harm, lost jobs are swept."""
 
 from datetime import timedelta
 from typing import Any
@@ -37,7 +37,7 @@ def let_turn_run_out() -> None:
 
 @pytest.fixture
 def sent(monkeypatch: pytest.MonkeyPatch) -> list[tuple[str, str]]:
-    """What the broker is rung with for jobs."""
+    """The jobs that are sent to the broker."""
     found: list[tuple[str, str]] = []
 
     def send(name: str, **options: Any) -> None:

@@ -1,4 +1,4 @@
-"""A node joins a key that exists with what the site shows and twelve words, and no file (R6)."""
+"""A node joins an existing key with the coordinator's data and a fingerprint, without a file (R6)."""
 
 from collections.abc import Iterator
 from dataclasses import replace

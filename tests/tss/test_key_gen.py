@@ -1,4 +1,4 @@
-"""A whole KeyGen against the services, with real protocol machines, good and bad."""
+"""A whole KeyGen through the services, with honest and cheating protocol state machines."""
 
 import re
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What nodes are sent while it happens is enough to sign, and nothing rests on it."""
+"""Pushed events are enough for nodes to sign, and nothing depends on their delivery."""
 
 import pytest
 from django.utils import timezone
@@ -44,7 +44,7 @@ def test_letters_that_come_late_change_nothing(post: Post) -> None:
 
 
 def go_on(post):
-    """As running nodes do, without the calls that they make only because time has passed."""
+    """Act as running nodes do, but without their periodic sync requests."""
     post.deliver()
     for _ in range(100):
         asking = [node for node in post.site.nodes.values() if node.has_more]

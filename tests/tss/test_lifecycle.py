@@ -1,4 +1,4 @@
-"""One table decides every transition, and each one leaves all of its rows or none."""
+"""The request state machine: one table decides every transition, and each transition is atomic."""
 
 from itertools import product
 

@@ -1,4 +1,4 @@
-"""T07: many pending requests: what runs all the time reads by index, and little."""
+"""T07: with many pending requests, the frequent operations still make few queries and use indexes."""
 
 import json
 from collections.abc import Callable
@@ -25,7 +25,7 @@ LARGE = {"vaults_group", "tss_tssrequest", "tss_voter", "tss_approval"}
 
 
 def copy(table: str, pk: Any, **changes: str) -> None:
-    """Insert MANY copies of a row; changes: column -> SQL over n, the number of the copy."""
+    """Insert `MANY` copies of a row. `changes` maps a column to SQL in terms of n, the copy's number."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT column_name FROM information_schema.columns WHERE table_name = %s", [table])
         columns = [name for (name,) in cursor.fetchall() if name not in changes and name != "id"]
@@ -62,7 +62,7 @@ def analyse() -> None:
 
 
 def scans(act: Callable[[], object], large: set[str] = LARGE) -> tuple[int, set[str]]:
-    """How often `act` asks, and which large tables that reads from end to end."""
+    """Return how many queries `act` makes, and which large tables it scans in full."""
     with CaptureQueriesContext(connection) as captured:
         act()
     read: set[str] = set()
@@ -130,7 +130,7 @@ def sweep_with_nothing_to_do() -> None:
 
 
 def call_of_a_node(site: Site) -> None:
-    """Of one that all requests ask, and of one that few ask."""
+    """Check the sync of a node that votes on all requests, and of a node that votes on few."""
     alice, _, carol = site.signers
     for signer in (alice, carol):
         for known in (frozenset[str](), frozenset(f"{n:064d}" for n in range(1, 1000))):
@@ -156,7 +156,7 @@ def life_of_a_request(site: Site) -> None:
 
 
 def sweep_of_many_that_are_due() -> None:
-    """It takes a part each time, and the next one goes on."""
+    """Check that each sweep handles a part, and that the next sweep continues."""
     overdue = TssRequest.objects.filter(state="AwaitingApproval")
     overdue.update(expires_at=timezone.now())
     analyse()

@@ -1,4 +1,4 @@
-"""Requests of every type through our own calls, and through the compatible ones what the vendor knows."""
+"""Requests of every type through the native API, and Cobo's types through the compatible API."""
 
 import json
 from collections.abc import Callable

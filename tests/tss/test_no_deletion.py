@@ -1,4 +1,4 @@
-"""D08: nothing deletes a vault or what belongs to its keys. Groups are retired, which is a label (R16)."""
+"""D08: nothing deletes a vault or the data of its keys. Groups are only marked as retired (R16)."""
 
 import pytest
 from django.apps import apps

@@ -1,4 +1,4 @@
-"""The node API over ASGI: authentication, what is handed in, what is handed out, and when a poll wakes."""
+"""The node API over ASGI: authentication, submitted items, sync responses, and long-poll wake-ups."""
 
 import asyncio
 import json
@@ -318,7 +318,7 @@ def test_presence_is_noted_and_not_at_every_call(site: Site) -> None:
 
 
 async def _poll_while(signer: Signer, act: Any, **changes: Any) -> tuple[dict[str, Any], float]:
-    """Start a poll, act once it waits, and say how long after the act it answered, in seconds."""
+    """Start a long poll, run `act` once it waits, and return the seconds from then to the response."""
     poll = asyncio.create_task(call(signer, SYNC, body(wait_ms=20_000, **changes)))
     async with asyncio.timeout(5):
         while not wakeups._hub._doorbells.get(signer.node_id):
@@ -335,7 +335,7 @@ async def _poll_while(signer: Signer, act: Any, **changes: Any) -> tuple[dict[st
 
 @pytest.fixture
 def no_recheck(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Polls rely on rings alone."""
+    """Switch off periodic rechecks, so that only notifications wake a poll."""
     monkeypatch.setattr(polling, "_RECHECK_S", 60)
 
 

@@ -1,4 +1,4 @@
-"""The node API when shares of a key are given on: documents, certificates, statements, evidence, decrees."""
+"""The node API during resharing: documents, certificates, statements, evidence and governance changes."""
 
 import pytest
 

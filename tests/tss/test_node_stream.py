@@ -27,7 +27,7 @@ LOOK = {"look": True}
 
 
 async def listen(signer: Signer) -> AsyncIterator[Any]:
-    """What the signer is told, line by line."""
+    """Open the signer's stream and read its pushed events."""
     now = time.time_ns() // 1_000_000
     headers = sign_request(
         signer.sign, node_id=signer.node_id, method="POST", path=STREAM, time=now, body=b"{}"

@@ -1,4 +1,4 @@
-"""Votes of passkeys at the coordinator: which count, when, and once (R7, R9, R13, R14)."""
+"""Passkey votes at the coordinator: which count, until when, and only once (R7, R9, R13, R14)."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -43,7 +43,7 @@ def keyed(site: Site) -> Site:
 
 
 def refused(signer: Signer, value: dict[str, Any]) -> str:
-    """The code of the refusal, which left no vote."""
+    """Return the error code for the vote, after checking that it was not stored."""
     before = Approval.objects.count()
     with pytest.raises(ItemRefused) as caught:
         signer.hand_in_vote(value)
@@ -52,7 +52,7 @@ def refused(signer: Signer, value: dict[str, Any]) -> str:
 
 
 def told(signer: Signer, *known: str, **passkeys: str) -> inbox.News:
-    """What its node hears that knows these digests, and of these votes."""
+    """Return what the coordinator sends to a node that already knows these digests and votes."""
     return inbox.read(signer.row, inbox.Ask(frozenset(known), {}, {}, passkeys))
 
 

@@ -1,6 +1,6 @@
-"""Decisions at the same moment, on real connections: exactly one wins, nothing counts twice (P06, P07).
+"""Concurrent decisions on real connections: exactly one wins, and nothing counts twice (P06, P07).
 
-Each race is run with many random interleavings (tests/tss/racing.py).
+Each race runs with many random interleavings (tests/tss/racing.py).
 """
 
 from collections.abc import Callable
@@ -44,7 +44,7 @@ fewer_rounds = pytest.mark.parametrize("rounds", FEWER_ROUNDS)
 
 
 def worker(request: TssRequest) -> Callable[[], bool]:
-    """What a worker does that was rung for the request: it finds it approved, or not."""
+    """Return the call of a worker that was notified of the request, which may not be approved yet."""
     return lambda: driver.run(JobKind.START_CEREMONY, request.id)
 
 
@@ -57,7 +57,7 @@ def deciding(signer: Signer, request: TssRequest, decision: str = "approve") -> 
 
 
 def all_but_last(site: Site) -> tuple[TssRequest, Signer]:
-    """A request that one approval is missing to, and who has it."""
+    """Return a request that lacks one approval, and the signer who can give it."""
     request = site.request()
     *first, last = site.signers
     for signer in first:
@@ -66,7 +66,7 @@ def all_but_last(site: Site) -> tuple[TssRequest, Signer]:
 
 
 def one_outcome(request: TssRequest, *allowed: str) -> str:
-    """The state, once the books agree: a ceremony is open if it runs, a start job if it is approved."""
+    """Return the state, asserting that a running request has a ceremony and an approved one a job."""
     state = fresh(request).state
     assert state in allowed
     assert Ceremony.objects.filter(request=request, state=CeremonyState.OPEN).count() == (state == "Running")
@@ -77,7 +77,7 @@ def one_outcome(request: TssRequest, *allowed: str) -> str:
 
 
 def clear(site: Site, request: TssRequest) -> None:
-    """Let the next round have the group and the vault."""
+    """Free the group and the vault for the next round."""
     ceremony = Ceremony.objects.filter(request=request, state=CeremonyState.OPEN).first()
     if ceremony is not None:
         supervisor.fail(ceremony, actor=site.actor, reason="next round", blamed=[])

@@ -1,4 +1,4 @@
-"""A payment that is stuck: the same with higher fees, or nothing in its place."""
+"""Replacing a stuck payment: speeding it up with higher fees, or cancelling it."""
 
 from dataclasses import replace
 from typing import Any
@@ -26,7 +26,7 @@ HANDING_OVER = replace(PAYMENT, type=4, nonce=8, authorizations=((b"\1", PAYEE, 
 
 
 def signed(site: Site, *messages: bytes) -> TssRequest:
-    """As if its ceremony had ended well."""
+    """Return a payment request in the state that a successful ceremony leaves."""
     items = tuple(BatchItem(message, PATH) for message in messages)
     request = site.request(type="Sign", batch=Batch("ecdsa", "keccak256", items), target_group_id="")
     TssRequest.objects.filter(pk=request.pk).update(state="Succeeded")

@@ -1,4 +1,4 @@
-"""The native lists: every filter, every order, cursors that fit, and nothing that can be bent (A14)."""
+"""The native request lists: every filter and order, matching cursors, and tampered cursors (A14)."""
 
 import itertools
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Who may ask for what (R12, R14), and what a new group does to the safety of the key (R28, R29)."""
+"""Who may create which request (R12, R14), and how a new group affects the key's safety (R28, R29)."""
 
 from typing import Any
 

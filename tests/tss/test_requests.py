@@ -1,4 +1,4 @@
-"""Making, cancelling and expiring requests."""
+"""Creating, cancelling and expiring requests."""
 
 import re
 import uuid

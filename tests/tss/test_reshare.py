@@ -1,4 +1,4 @@
-"""KeyGenFromKeyGroup, Recovery, Refresh and change of members against the services, with real machines."""
+"""KeyGenFromKeyGroup, Recovery, Refresh and Reshare through the services, with real protocol runs."""
 
 import pytest
 
@@ -185,7 +185,7 @@ def test_r25_the_certificate_of_a_reshare_is_made_from_the_messages(keyed: Site)
 
 
 class Defector(Signer):
-    """A source holder who deals something else than it committed to."""
+    """A source holder who deals other values than it committed to."""
 
     def begin(self, ceremony: Ceremony) -> None:
         super().begin(ceremony)

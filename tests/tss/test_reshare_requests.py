@@ -1,4 +1,4 @@
-"""Other shares for a group that has some: Refresh, and change of members or threshold."""
+"""Requests that give an existing group new shares: Refresh, and a change of members or threshold."""
 
 from collections.abc import Callable
 from typing import Any

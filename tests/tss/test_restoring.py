@@ -1,6 +1,6 @@
-"""D03: a database that was restored from an old dump takes back from the nodes what it lost.
+"""D03: a database that was restored from an old dump recovers the lost history from the nodes.
 
-The rows go back to a savepoint; the nodes, which are real, do not.
+The rows are rolled back to a savepoint, and the real nodes are not.
 """
 
 from collections.abc import Callable, Iterator
@@ -52,7 +52,7 @@ def main(site: RealSite) -> Group:
 
 
 def hand_back(site: RealSite, *names: str) -> list[str]:
-    """Let the nodes compare, as they do after a call that failed; why the site refused what it did."""
+    """Let the nodes compare histories, as after a failed request, and return the coordinator's errors."""
     refused = []
     for name in names or site.nodes:
         node = site.nodes[name]
@@ -63,7 +63,7 @@ def hand_back(site: RealSite, *names: str) -> list[str]:
 
 
 def show(site: RealSite, **changes: Any) -> TssRequest:
-    """A Sign that the nodes have judged, and by which they learn what was decided before."""
+    """Create a Sign that the nodes verify, through which they learn the earlier decisions."""
     request = site.ask("Sign", signer(site), batch=SIGN, **changes)
     for node in site.nodes.values():
         node.sync_once(0)

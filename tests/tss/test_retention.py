@@ -1,4 +1,4 @@
-"""What was only kept for a while goes; what proves something stays."""
+"""Retention: temporary data is deleted, and data that proves something is preserved."""
 
 from datetime import timedelta
 

@@ -1,4 +1,4 @@
-"""Beginning a failed request again (R20, R21, R26)."""
+"""Retrying a failed request (R20, R21, R26)."""
 
 from datetime import timedelta
 

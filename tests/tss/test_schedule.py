@@ -1,4 +1,4 @@
-"""Scheduled Refresh: exactly one request a period, whoever sweeps and how often (T06)."""
+"""Scheduled Refresh: exactly one request per period, however many sweepers run (T06)."""
 
 from datetime import timedelta
 

@@ -1,4 +1,4 @@
-"""Groups of a key that exists, through the API: promotion, replaced holders, deletion; with real machines."""
+"""Groups of an existing key through the API: promotion, replacing holders and deletion."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""Shares of a key for another group: KeyGenFromKeyGroup and Recovery."""
+"""Requests that give another group shares of a key: KeyGenFromKeyGroup and Recovery."""
 
 from collections.abc import Callable
 from typing import Any

@@ -1,4 +1,4 @@
-"""Sign requests at the coordinator: who signs with which set, many at once, and what comes of faults."""
+"""Sign requests at the coordinator: the choice of signers and share set, concurrency, and failures."""
 
 from typing import Any
 
@@ -38,7 +38,7 @@ def batch(scheme: str = "bip340") -> Batch:
 
 
 def signing(scheme: str = "bip340", **changes: Any) -> dict[str, Any]:
-    """What `Site.request` and its like need for a Sign request."""
+    """Return the arguments of `Site.request` for a Sign request."""
     return {"type": "Sign", "batch": batch(scheme), "target_group_id": ""} | changes
 
 

@@ -1,4 +1,4 @@
-"""Old and new nodes under one request: it holds nothing that those who are needed do not know."""
+"""Requests with old and new nodes contain nothing that the required nodes do not understand."""
 
 from typing import Any
 

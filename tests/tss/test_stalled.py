@@ -1,4 +1,4 @@
-"""R26: what all have prepared is completed and never replaced, however late the last message comes."""
+"""R26: a share set that all have prepared is completed, never replaced, however late the last message is."""
 
 from datetime import timedelta
 from typing import Any

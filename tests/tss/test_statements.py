@@ -1,4 +1,4 @@
-"""Signed statements about retired shares: only where a later set has taken their place (R26, R28)."""
+"""Signed statements about retired shares are accepted only if a later share set replaced them (R26, R28)."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Import and Export requests at the coordinator: what may be asked, and what comes of it (R8, R11, R19)."""
+"""Import and Export requests at the coordinator: validation and results (R8, R11, R19)."""
 
 from base64 import b64decode
 from dataclasses import replace
@@ -45,7 +45,7 @@ def recipient(site: Site, signer: Signer) -> Recipient:
 
 
 def exporting(site: Site, **changes: Any) -> dict[str, Any]:
-    """What `Site.request` and its like need for an Export to somebody who is no holder."""
+    """Return the arguments of `Site.request` for an Export to a recipient who is not a holder."""
     (dave,) = site.join("Dave")
     return {"type": "Export", "target_group_id": "", "recipient": recipient(site, dave)} | changes
 

@@ -1,4 +1,4 @@
-"""TSS requests through the compatible API."""
+"""TSS requests through the Cobo-compatible API."""
 
 import re
 from concurrent.futures import ThreadPoolExecutor

@@ -1,6 +1,6 @@
-"""Work that is done twice, at once, too late or half: it has one effect (T01, T03, T04, T05).
+"""Work that runs twice, concurrently, too late or partially has one effect (T01, T03, T04, T05).
 
-On connections of their own, so that what one writer has not committed the other does not see.
+The tests use separate connections, so that one writer does not see the other's uncommitted changes.
 """
 
 import threading
@@ -28,7 +28,7 @@ TIMES = 10
 
 
 def twice(act: Callable[[], object]) -> None:
-    """`act` in two threads that start together; what either raises is raised."""
+    """Run `act` in two threads that start together, and raise what either raises."""
     barrier = threading.Barrier(2)
 
     def run() -> None:
@@ -41,7 +41,7 @@ def twice(act: Callable[[], object]) -> None:
 
 
 def elsewhere(act: Callable[[], object]) -> None:
-    """`act` on another connection, from beginning to end."""
+    """Run `act` to its end on another connection."""
     with ThreadPoolExecutor(1) as pool:
         pool.submit(and_close(act)).result(timeout=60)
 
@@ -158,7 +158,7 @@ def _from_main(site: Site) -> dict[str, str]:
 
 
 class Killed(BaseException):
-    """SIGKILL, as far as a process can do it to itself."""
+    """An exception that simulates SIGKILL."""
 
 
 def killed(*_: Any, **__: Any) -> None:

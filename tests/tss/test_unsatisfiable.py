@@ -1,4 +1,4 @@
-"""A request whose intent no longer holds ends at once, in the transaction of what overtook it (P12, P13)."""
+"""A request that becomes unsatisfiable ends in the transaction of the change that caused it (P12, P13)."""
 
 import pytest
 from django.db import transaction

@@ -1,4 +1,4 @@
-"""Votes of source and target holders: whose approval counts where, and what takes it back (R13, R14)."""
+"""Votes of source and target holders: where each approval counts, and what withdraws it (R13, R14)."""
 
 from datetime import timedelta
 from typing import Any
@@ -41,7 +41,7 @@ def state(request: TssRequest) -> str:
 
 
 def refused(signer: Signer, value: dict[str, Any]) -> str:
-    """The code of the refusal, which stored nothing."""
+    """Return the error code for the decision, after checking that nothing was stored."""
     before = list(Approval.objects.order_by("pk").values())
     with pytest.raises(ItemRefused) as caught:
         submit_decision(node=signer.row, value=value)

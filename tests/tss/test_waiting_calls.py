@@ -1,4 +1,4 @@
-"""`Prefer: wait`: a call that makes or reads a request is answered when that has ended."""
+"""`Prefer: wait`: the response to creating or reading a request is delayed until the request ends."""
 
 import asyncio
 import threading
@@ -72,7 +72,7 @@ def client_with(site: Site, *scopes: str) -> Client:
 
 @pytest.fixture
 def world(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[World]:
-    """Nothing but a ring ends a wait before the test does."""
+    """An API with long time-outs, so that only a notification can end a wait during the test."""
     settings.QUORATE = settings.QUORATE | {"LONG_POLL_S": 2 * PATIENCE}
     monkeypatch.setattr(polling, "_RECHECK_S", 2 * PATIENCE)
     waits, wait = threading.Semaphore(0), polling.wait

@@ -1,4 +1,4 @@
-"""The coordinator shows its nodes the checkpoints of its audit log and keeps what they sign (D07)."""
+"""The coordinator sends its audit checkpoints to nodes and stores their countersignatures (D07)."""
 
 from typing import Any
 

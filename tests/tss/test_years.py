@@ -1,4 +1,4 @@
-"""A vault that is years old: what its nodes are sent, and who can sign with it. `bin/years` plays one."""
+"""A vault with years of history: what its nodes are sent, and who can sign. `bin/years` simulates one."""
 
 import statistics
 import time
@@ -45,7 +45,7 @@ def age(site: RealSite, refreshes: int, changes: int) -> None:
 
 
 def join(site: RealSite, name: str, **anchor: bytes) -> TssRequest:
-    """A new node pins the anchor that another one gives it, with these changes; the request that names it."""
+    """Add a node that pins another node's trust anchor with these changes, and return a request naming it."""
     site.join(name)
     pinned = replace(site.nodes["Alice"].anchor(str(site.vault.id)), **anchor)
     site.nodes[name].pin_anchor(pinned, checked_how="test", pinned_by="tester")
@@ -79,7 +79,7 @@ def test_old_vault_is_shown_in_pages_and_only_once(vault: RealSite, monkeypatch:
 
 
 def pages(site: RealSite, name: str, request: TssRequest) -> list[tuple[int, int]]:
-    """How many certificates and decrees each answer has until the node approves the request."""
+    """Return the number of certificates and governance changes in each response until the node approves."""
     node, found = site.nodes[name], []
     for _ in range(20):
         node.sync_once(0)
@@ -94,15 +94,14 @@ def pages(site: RealSite, name: str, request: TssRequest) -> list[tuple[int, int
 
 @dataclass(frozen=True)
 class Cost:
-    """Medians of several Signs. carried: bytes of calls and answers; seconds: of processor time, of site and
-    nodes together."""
+    """The medians of several Signs: `carried` bytes of traffic, and `seconds` of total CPU time."""
 
     carried: float
     seconds: float
 
 
 def cost_of_signing(site: RealSite, times: int = 15) -> Cost:
-    """The first Sign after a change brings what is new, and does not count."""
+    """Measure signing. The first Sign after a change carries the new proofs and is not counted."""
     carried, seconds = [], []
     for _ in range(times + 1):
         before, began = _carried(site), time.process_time()
@@ -117,7 +116,7 @@ def _carried(site: RealSite) -> int:
 
 
 def sign(site: RealSite, *names: str) -> str:
-    """What becomes of a Sign for which only these nodes call."""
+    """Run a Sign in which only these nodes take part, and return its outcome."""
     everybody, request = site.nodes, site.ask("Sign", batch=PAYMENT)
     site.nodes = {name: everybody[name] for name in names}
     for _ in range(12):
@@ -135,7 +134,7 @@ def back_up(site: RealSite, name: str) -> Path:
 
 
 def restore(site: RealSite, name: str, path: Path) -> Node:
-    """The node's folder is lost, and it starts from a backup."""
+    """Delete the node's folder and restore it from a backup."""
     site.nodes[name].store.close()
     (site.folder / name).rename(site.folder / f"{name}-lost")
     store = open_store(site.folder / name)

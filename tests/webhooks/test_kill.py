@@ -113,7 +113,7 @@ class Killer:
 
 @pytest.fixture
 def redis_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    """A separate Redis, also for this process, because other tests' notifications would wake these workers."""
+    """A separate Redis, also for this process, so that other tests cannot wake these workers."""
     with provide_redis() as server, Connection(server.url) as broker:
 
         def send(task: str, *words: str, queue: str | None = None) -> None:

@@ -26,7 +26,7 @@ def script(client: str, order: Order, folder: Path) -> str:
 
 
 def hardhat(program: str, order: Order, folder: Path) -> str:
-    """Pay with a Hardhat project whose network is the vault. `program` is Hardhat's executable."""
+    """Pay with a Hardhat project whose network is the vault. `program` begins with the major version."""
     package = PACKAGES / f"hardhat-{program[0]}"
     modern = program[0] == "3"
     network = {"url": order.url, "chainId": order.chain, "httpHeaders": order.headers}

@@ -32,7 +32,7 @@ def client(printed):
 
 
 def exchange(machine, method, target, body=b"", headers=()):
-    """Return the response with its body unread. `target` is sent verbatim; other HTTP clients normalize it."""
+    """Return the response with its body unread. `target` is sent verbatim, without normalization."""
     context = ssl.create_default_context(cafile=str(machine.certificate))
     connection = HTTPSConnection("localhost", machine.proxy_port, timeout=_HELD_BACK_S, context=context)
     connection.request(method, target, body, dict(headers))

@@ -1,7 +1,7 @@
-"""kill -9 of any one process at any round, then restart: the request ends, explained; a new one works (T01).
+"""T01: after SIGKILL of any process in any round and a restart, the request ends and a new one works.
 
-A gate in the network holds one node's message of round r, so the ceremony stands still in round r while the
-process is killed; the database is asked to prove it.
+The request explains how it ended. A gate in the proxy blocks one node's message of round r, so the ceremony
+stays in round r while the process is killed. The test checks this in the database.
 """
 
 import pytest
@@ -93,7 +93,7 @@ def ceremony(stack: Stack, request_id: str) -> tuple[str, int]:
 
 
 def one_key(stack: Stack, vault_id: str) -> bool:
-    """Every member's own store holds the root keys that the coordinator shows."""
+    """Return whether every member's store has the root keys that the coordinator shows."""
     claimed = stack.api.get(f"/wallets/mpc/vaults/{vault_id}")["root_pubkeys"]
     expected = {(vault_id, entry["curve"], entry["root_pubkey"]) for entry in claimed}
     assert len(expected) == 2

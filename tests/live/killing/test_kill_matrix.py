@@ -1,4 +1,4 @@
-"""A few cells of the kill matrix (bin/kill-matrix has all): one of each kind of process, each phase once."""
+"""A sample of the kill matrix (bin/kill-matrix runs all): each kind of process, and each phase once."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""kill -9 of one of two web processes, while API clients request signatures."""
+"""SIGKILL of one of two web processes, while API clients request signatures."""
 
 import pytest
 
