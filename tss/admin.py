@@ -1,4 +1,4 @@
-"""Requests and ceremonies in the admin; what changes them are services and nodes."""
+"""Read-only Django admin pages for requests, ceremonies and share sets."""
 
 from django.contrib import admin
 from django.urls import reverse

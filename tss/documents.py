@@ -1,6 +1,7 @@
-"""The signed documents of a request, parsed: every reader sees the bytes that the nodes see.
+"""Cached parsing of a request's signed documents, and the ceremony contexts derived from them.
 
-Parsing verifies each holder card, so the results are kept; the texts are immutable once a request is made.
+The coordinator parses the same bytes as the nodes. Parsing verifies every holder card, so the results are
+cached. That is safe because the texts never change after a request is created.
 """
 
 from collections.abc import Iterable, Mapping
@@ -40,7 +41,7 @@ def policy_of(text: str) -> VaultPolicy:
 
 
 def votes_of(request: TssRequest) -> tuple[Vote, ...]:
-    """Who must approve the request. Raises CanonicalError or WireError."""
+    """Return the votes that the request must win. Raises CanonicalError or WireError."""
     return _votes(request.intent, request.manifest, request.policy)
 
 
@@ -50,7 +51,7 @@ def _votes(intent: str, manifest: str, policy: str) -> tuple[Vote, ...]:
 
 
 def cards_of(request: TssRequest) -> Mapping[str, HolderCard]:
-    """Node id -> card of everybody who may decide. Raises CanonicalError or WireError."""
+    """Return the card of every holder that may vote, by node id. Raises CanonicalError or WireError."""
     return _cards(request.manifest, request.source_manifest)
 
 
@@ -61,55 +62,61 @@ def _cards(manifest: str, source_manifest: str) -> Mapping[str, HolderCard]:
 
 @lru_cache(maxsize=512)
 def need_passkey(manifest: str, source_manifest: str) -> frozenset[str]:
-    """Those of a request's rosters whose approval needs their passkey (R7). Raises as `cards_of`."""
+    """Return the node ids in these manifests whose approval also needs a passkey signature (R7).
+
+    Raises CanonicalError or WireError.
+    """
     cards = _cards(manifest, source_manifest)
     return frozenset(node_id for node_id, card in cards.items() if card.needs_passkey)
 
 
 def any_context_of(ceremony: Ceremony) -> SessionContext | SigningContext:
-    """Who takes part in a ceremony of any kind, and its session id. Raises as `context_of`."""
+    """Return the participants and session id of a dealing or signing ceremony. Raises like `context_of`."""
     return context_of(ceremony) if ceremony.changes_shares else signing_context_of(ceremony)
 
 
 def signing_context_of(ceremony: Ceremony) -> SigningContext:
-    """As `context_of`, of a ceremony that signs."""
+    """Return the context of a signing ceremony. Raises like `context_of`."""
     return signing_context(ceremony.request, ceremony.session_attempt, tuple(ceremony.dealers))
 
 
 def signing_context(request: TssRequest, attempt: int, signers: tuple[str, ...]) -> SigningContext:
-    """The context that an attempt with these signers (node ids) has. Raises as `context_of`."""
+    """Return the context of a signing attempt by the nodes in `signers`. Raises like `context_of`."""
     return _signing_context(request.intent, request.source_manifest, attempt, signers)
 
 
 def context_of(ceremony: Ceremony) -> SessionContext:
-    """The context of a ceremony that makes shares, from the rows alone: a restarted worker derives the same
-    one (R20).
+    """Return the context of a ceremony that creates shares.
 
-    Raises CanonicalError, WireError or InvalidParameters for rows that somebody spoilt.
+    It is derived from the database rows alone, so a restarted worker gets the same context (R20). Raises
+    CanonicalError, WireError or InvalidParameters if the rows are corrupt.
     """
     return session_context(ceremony.request, ceremony.attempt, tuple(ceremony.dealers))
 
 
 def session_context(request: TssRequest, attempt: int, dealers: tuple[str, ...]) -> SessionContext:
-    """The context that an attempt with these dealers (node ids) has. Raises as `context_of`."""
+    """Return the context of a dealing attempt by the nodes in `dealers`. Raises like `context_of`."""
     return _context(request.intent, request.manifest, request.source_manifest, attempt, dealers)
 
 
 def source_statement(ceremony: Ceremony) -> Statement | None:
-    """What the source set's certificate says, None for KeyGen. Raises as `source_certificate`."""
+    """Return the statement in the source set's certificate, or None for a KeyGen.
+
+    Raises like `source_certificate`.
+    """
     certificate = source_certificate(ceremony.request)
     return certificate.statement if certificate else None
 
 
 def start_of(ceremony: Ceremony) -> Source:
-    """What the ceremony's dealing starts from. Raises as `source_certificate`."""
+    """Return the public data from which the ceremony's dealing starts. Raises like `source_certificate`."""
     return session.dealing_source(intent_of(ceremony.request.intent), source_certificate(ceremony.request))
 
 
 def source_certificate(request: TssRequest) -> Certificate | None:
-    """The certificate of the set that deals, None for KeyGen.
+    """Return the certificate of the request's source share set, or None for a KeyGen.
 
-    Raises ShareSet.DoesNotExist; WireError or EncodingError for a row that somebody spoilt.
+    Raises ShareSet.DoesNotExist, or WireError or EncodingError if the row is corrupt.
     """
     intent = intent_of(request.intent)
     return stored_certificate(intent.source.certificate_hash.hex()) if intent.source else None
@@ -123,7 +130,10 @@ def certificate_in(encoded: bytes) -> Certificate:
 
 @lru_cache(maxsize=512)
 def stored_certificate(certificate_hash: str) -> Certificate:
-    """A certificate by its hash (hex); the hash says what is in it, so it may be kept. Raises as above."""
+    """Load the certificate with this hex hash. The hash fixes the content, so the result is cached.
+
+    Raises ShareSet.DoesNotExist, or WireError or EncodingError if the row is corrupt.
+    """
     encoded = ShareSet.objects.values_list("certificate", flat=True).get(certificate_hash=certificate_hash)
     certificate = certificate_in(bytes(encoded))
     if certificate.hash().hex() != certificate_hash:
@@ -132,16 +142,16 @@ def stored_certificate(certificate_hash: str) -> Certificate:
 
 
 def names_of(ceremony: Ceremony) -> dict[int, str]:
-    """What people call the participants, by index."""
+    """Return the display names of the ceremony's participants, by index."""
     return dict(ceremony.members.values_list("index", "name"))
 
 
 def node_ids(ceremony: Ceremony, indices: Iterable[int]) -> list[str]:
-    """The node ids behind 1-based indices of a ceremony."""
-    wanted = sorted(indices)
-    if not wanted:
+    """Return the node ids of the participants with these 1-based indices, in index order."""
+    sorted_indices = sorted(indices)
+    if not sorted_indices:
         return []
-    rows = ceremony.members.filter(index__in=wanted).order_by("index")
+    rows = ceremony.members.filter(index__in=sorted_indices).order_by("index")
     return list(rows.values_list("node_id", flat=True))
 
 

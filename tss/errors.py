@@ -1,4 +1,4 @@
-"""What can go wrong inside the workflow, apart from the answers of vaults.errors."""
+"""Internal exceptions of the request workflow. The errors that the API returns are in `vaults.errors`."""
 
 from vaults.errors import ServiceError
 from wire.canonical import CanonicalError
@@ -7,11 +7,11 @@ from wire.fields import WireError
 
 
 class Stale(Exception):
-    """Somebody else changed the row first; the whole step is to be done again with fresh state."""
+    """Another transaction changed the row first, so the whole step must be retried with fresh state."""
 
 
 class ItemRefused(ValueError):
-    """One item of a node's call that is not accepted; `code` is stable, the other items go on."""
+    """One item of a node's request was refused. `code` is stable, and the other items are still processed."""
 
     def __init__(self, code: str, message: str) -> None:
         super().__init__(message)
@@ -19,5 +19,5 @@ class ItemRefused(ValueError):
         self.message = message
 
 
-# What one item of a node's call may be at fault for, while the others go on.
+# These errors refuse a single item of a node's request without affecting the other items.
 REFUSALS = (ItemRefused, EnvelopeError, WireError, CanonicalError, ServiceError)

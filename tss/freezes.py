@@ -1,4 +1,4 @@
-"""Vaults that a holder has stopped (wire.freeze), what nodes are told of it, and the vote that lifts it."""
+"""Vault freezes (`wire.freeze`): looking them up, delivering them to nodes, and lifting them."""
 
 import uuid
 from datetime import datetime
@@ -17,21 +17,24 @@ from webhooks import outbox
 _OF_VAULT = CompiledQuery(
     lambda vault: Freeze.objects.filter(vault=vault, lifted_at=None).select_related("node").order_by("time")
 )
-# Asked with every call of a node.
+# This query runs in every sync request.
 _STANDING = CompiledQuery(
     lambda node: Freeze.objects.filter(lifted_at=None, vault__groups__holders__node=node).distinct()
 )
 
 
-def lift(vault: Vault, asked_at: datetime) -> None:
-    """The Main group has approved a policy that was asked for then; in the transaction of its change."""
-    standing = Freeze.objects.filter(vault=vault, lifted_at=None, time__lt=asked_at)
-    if standing.update(lifted_at=timezone.now()):
+def lift(vault: Vault, requested_at: datetime) -> None:
+    """Lift the freezes that are older than `requested_at`, the creation time of an approved PolicyChange.
+
+    Call it in the transaction that changes the policy.
+    """
+    active = Freeze.objects.filter(vault=vault, lifted_at=None, time__lt=requested_at)
+    if active.update(lifted_at=timezone.now()):
         announce(vault, "quorate.vault.unfrozen", "", None)
 
 
 def holders(vaults: "QuerySet[Vault]") -> "QuerySet[Node]":
-    """Who may stop them: holders of groups in use, not those of a former MainGroup."""
+    """Select the nodes that may freeze these vaults: the holders of all groups that are not retired."""
     groups = Group.objects.filter(vault__in=vaults, retired_at=None)
     return Node.objects.filter(holders__group__in=groups).distinct()
 
@@ -42,15 +45,15 @@ def of_vault(vault_id: uuid.UUID) -> BoundQuery:
 
 
 def standing(vault_id: uuid.UUID) -> Freeze | None:
-    """The first word that stops the vault now."""
+    """Return the vault's oldest active freeze, or None if the vault is not frozen."""
     return next(iter(of_vault(vault_id)()), None)
 
 
 def check_not_frozen(vault: Vault) -> None:
-    """Raises ServiceError 2029."""
-    if (found := standing(vault.pk)) is not None:
+    """Raise ServiceError 2029 if the vault is frozen."""
+    if (freeze := standing(vault.pk)) is not None:
         raise wrong_state(
-            f"{found.node.name} has frozen the vault: a PolicyChange that its MainGroup approves lifts that"
+            f"{freeze.node.name} has frozen the vault: a PolicyChange that its MainGroup approves lifts that"
         )
 
 
@@ -60,7 +63,9 @@ def query(node: Node) -> BoundQuery:
 
 
 def news(node: Node) -> list[dict[str, Any]]:
-    """The words that stop vaults of this node, each with what proves that its holder has a share."""
+    """Return the active freezes of the node's vaults, each with certificates proving that its signer is a
+    holder.
+    """
     rows = _STANDING(node=node.pk)
     return [{"freeze": row.word, "certificates": list(map(to_base64, _proof(row)))} for row in rows]
 
@@ -72,7 +77,7 @@ def _proof(row: Freeze) -> tuple[bytes, ...]:
 
 
 def announce(vault: Vault, type: str, reason: str, node: Node | None) -> None:
-    """The event, in the transaction of the change."""
+    """Emit the webhook event for a frozen or unfrozen vault, in the transaction of the change."""
     data = {
         "data_type": "Freeze",
         "vault_id": str(vault.id),

@@ -1,8 +1,9 @@
-"""What is due for a worker, as requests and ceremonies say it themselves; the broker only rings.
+"""The job queue for workers. Due work is derived from request and ceremony rows; Celery only wakes a worker.
 
-An approved request is due at once, an open ceremony when a round has had its time. `look_at` overrules that:
-it is the end of a worker's turn, or what the worker has said, until the row moves on. It only saves work: of
-two workers at once the first wins by the compare-and-swap of the request.
+An approved request is due immediately, and an open ceremony when its round times out. The column `look_at`
+overrides this until the row changes state: it holds the end of a worker's lease, or the time of the next
+check. The lease only avoids duplicate work. If two workers run at once, the request's compare-and-swap lets
+only the first succeed.
 """
 
 import uuid
@@ -24,20 +25,21 @@ _RETRY = timedelta(seconds=5)
 
 
 class JobKind(StrEnum):
-    """Of an approved request; of a ceremony."""
+    """The kinds of jobs: starting an approved request, and supervising a ceremony."""
 
     START_CEREMONY = "start_ceremony"
     DRIVE_CEREMONY = "drive_ceremony"
 
 
 def ring(kind: JobKind, reference: str) -> None:
-    """Call a worker, after the commit, for a row that has become due."""
+    """Enqueue a job for the request or ceremony with the id `reference`, after the transaction commits."""
     workers.call_after_commit(DO_JOB, kind.value, reference)
 
 
 def ring_waiting(vault_id: uuid.UUID) -> None:
-    """Let the approved requests of the vault wait no longer."""
-    # Then, and one by one: whoever counts votes locks several requests, in another order.
+    """Make the vault's approved requests due and enqueue them, after the transaction commits."""
+    # The rows are updated after the commit and one at a time, because vote counting locks several requests in
+    # a different order.
     transaction.on_commit(lambda: _ring_waiting(vault_id), robust=True)
 
 
@@ -49,83 +51,94 @@ def _ring_waiting(vault_id: uuid.UUID) -> None:
 
 
 def deliver(kind: JobKind, reference: str) -> None:
-    """Call a worker now; when the broker is down the sweeper does it later."""
+    """Enqueue a job immediately. If the broker is down, the sweeper enqueues it later."""
     workers.call(DO_JOB, kind.value, reference)
 
 
 def due(limit: int = 100) -> list[tuple[JobKind, str]]:
-    """What nobody works on although its time has come, the oldest first."""
-    # Not a stamp: who sweeps is to notice a clock that was set.
+    """Return the jobs that are due and not leased, oldest first."""
+    # This reads the clock instead of using a stamp, so that the sweeper notices when the clock is changed.
     return [(JobKind(kind), reference) for _, kind, reference in _oldest(clock.now(), limit)]
 
 
 def oldest_due_s() -> float | None:
-    """For how long the oldest of them has been due, seconds; None where there is none."""
+    """Return how many seconds the oldest job has been due, or None if no job is due."""
     now = clock.now()
     return next((max(0.0, (now - since).total_seconds()) for since, _, _ in _oldest(now, 1)), None)
 
 
 def count() -> int:
-    """How many rows a worker will look at, now or later."""
+    """Return the number of requests and ceremonies that a worker will handle now or later."""
     requests, ceremonies = (_open(kind).values("pk") for kind in JobKind)
     return requests.union(ceremonies, all=True).count()
 
 
 def release_all() -> None:
-    """End every turn at once; only where all workers are known to be gone."""
+    """End all leases immediately. Call it only when all workers are known to have stopped."""
     for kind in JobKind:
         _open(kind).filter(look_at__gt=clock.stamp()).update(look_at=clock.stamp())
 
 
 @dataclass(frozen=True)
 class Turn:
-    """Until then no other worker takes the row, unless it moves on."""
+    """A worker's lease on a job. No other worker claims the row before `until`, unless the row makes
+    progress.
+    """
 
     kind: JobKind
     reference: str
     until: datetime
 
     def finish(self, look_at: datetime | None) -> None:
-        """Say when to look again, None: it is done. Of no effect where the row has moved on meanwhile."""
-        mine = _open(self.kind).filter(pk=self.reference, look_at=self.until)
-        # An open ceremony that no step can end, of spoilt rows, must not be the oldest of every sweep.
-        (mine if look_at else mine.filter(state=CeremonyState.STALLED)).update(look_at=look_at)
+        """Release the lease and set the next check to `look_at`; None means that the job is done.
+
+        This has no effect if the row has made progress in the meantime.
+        """
+        leased = _open(self.kind).filter(pk=self.reference, look_at=self.until)
+        # An open ceremony keeps its lease time. Otherwise a ceremony with corrupt rows, which no step can
+        # end, would be the oldest job of every sweep.
+        (leased if look_at else leased.filter(state=CeremonyState.STALLED)).update(look_at=look_at)
 
     def postpone(self) -> None:
-        """Have it tried again after a failure; expiry and deadlines end what never works."""
+        """Schedule a retry after an error. Expiry and deadlines end a job that never succeeds."""
         self.finish(clock.now() + _RETRY)
 
 
 def claim(kind: JobKind, reference: str) -> Turn | None:
-    """Take the row, unless its `look_at` is still to come: a step that is early only says when to look."""
+    """Lease a job, or return None if it is closed or its `look_at` is in the future.
+
+    Claiming a job before it is due is harmless, because the step then only returns the time of the next
+    check.
+    """
     until = clock.now() + timedelta(seconds=settings.QUORATE["JOB_LEASE_S"])
     free = Q(look_at=None) | Q(look_at__lte=clock.stamp())
     if kind is JobKind.START_CEREMONY:
         claimed = _open(kind).filter(free, pk=reference).update(look_at=until)
     else:
-        listening = Ceremony.objects.filter(state__in=(CeremonyState.OPEN, CeremonyState.STALLED))
-        claimed = listening.filter(free, pk=reference).update(look_at=until, looks=F("looks") + 1)
+        accepting = Ceremony.objects.filter(state__in=(CeremonyState.OPEN, CeremonyState.STALLED))
+        claimed = accepting.filter(free, pk=reference).update(look_at=until, looks=F("looks") + 1)
     return Turn(kind, reference, until) if claimed else None
 
 
 def _open(kind: JobKind) -> QuerySet[Any]:
     if kind is JobKind.START_CEREMONY:
         return TssRequest.objects.filter(state=State.APPROVED)
-    # One that has stalled waits for nothing but its last message, which sets `look_at` (R26).
+    # A stalled ceremony waits only for its last message, which sets `look_at` (R26).
     return Ceremony.objects.filter(
         Q(state=CeremonyState.OPEN) | Q(state=CeremonyState.STALLED, look_at__isnull=False)
     )
 
 
 def _due(kind: JobKind, now: datetime) -> QuerySet[Any]:
-    """With `since`."""
+    """Select the rows that are due at `now`, annotated with the time `since` when they have been due."""
     rows: QuerySet[Any] = _open(kind).annotate(since=Coalesce("look_at", _by_itself(kind)))
-    # `updated_at` is by the clock of some machine: it tells the age, and decides nothing.
-    anyway = Q(look_at=None) if kind is JobKind.START_CEREMONY else Q()
-    return rows.filter(Q(since__lte=now) | anyway)
+    # `updated_at` comes from the clock of an application host, so it is used for the job's age only.
+    due_immediately = Q(look_at=None) if kind is JobKind.START_CEREMONY else Q()
+    return rows.filter(Q(since__lte=now) | due_immediately)
 
 
 def _by_itself(kind: JobKind) -> F | Least:
+    """Return the expression for the time when a row is due if its `look_at` is not set."""
     if kind is JobKind.START_CEREMONY:
         return F("updated_at")
     return Least("deadline", F("progress_at") + timedelta(seconds=settings.QUORATE["ROUND_TIMEOUT_S"]))

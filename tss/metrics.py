@@ -1,4 +1,4 @@
-"""Figures of requests, ceremonies and jobs for Prometheus, each read by an index."""
+"""Prometheus metrics for requests, ceremonies, jobs and backups. Every query uses an index."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
@@ -27,13 +27,13 @@ from vaults.selectors import groups_in_use
 from wire.envelope import ROUND_MESSAGE
 
 _HOUR, _DAY = timedelta(hours=1), timedelta(days=1)
-# The latest ones of the hour: a busy site must not pay for its figures.
+# Only this many of the last hour's ceremonies are measured, so that metrics stay cheap on a busy coordinator.
 _MAX_CEREMONIES = 500
 _BUCKETS = (0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 300.0, 3600.0)
 
 
 def collect() -> Iterator[Metric]:
-    """Due work, requests by state, decisions, and how long the phases of the last hour's ceremonies took."""
+    """Yield the metrics for heartbeats, jobs, requests, backups, decisions and ceremony phases."""
     yield _alive()
     yield from _jobs()
     yield from _requests()
@@ -47,11 +47,11 @@ def _alive() -> Metric:
         "quorate_alive", "1 while worker, beat and sweeps give signs of life that Redis has.", labels=["part"]
     )
     try:
-        found = signs.alive()
+        heartbeats = signs.alive()
     except RedisError:
-        found = dict.fromkeys(signs.FRESH_S, False)
-    for part, lives in found.items():
-        gauge.add_metric([part], lives)
+        heartbeats = dict.fromkeys(signs.FRESH_S, False)
+    for part, is_alive in heartbeats.items():
+        gauge.add_metric([part], is_alive)
     return gauge
 
 
@@ -68,9 +68,9 @@ def _jobs() -> Iterator[Metric]:
 def _requests() -> Iterator[Metric]:
     still_open = TssRequest.objects.filter(state__in=OPEN_STATES)
     yield _by_state("quorate_requests_open", "Open requests by state.", still_open, OPEN_STATES)
-    made = TssRequest.objects.filter(pk__gte=_first_id(_DAY))
+    recent = TssRequest.objects.filter(pk__gte=_first_id(_DAY))
     yield _by_state(
-        "quorate_requests_day", "Requests made in the last 24 hours by state.", made, tuple(State)
+        "quorate_requests_day", "Requests made in the last 24 hours by state.", recent, tuple(State)
     )
 
 
@@ -95,9 +95,9 @@ def _backups() -> Iterator[Metric]:
     )
 
 
-def _by_state(name: str, words: str, rows: QuerySet[TssRequest], states: Iterable[State]) -> Metric:
+def _by_state(name: str, help_text: str, rows: QuerySet[TssRequest], states: Iterable[State]) -> Metric:
     counts = dict(rows.order_by().values_list("state").annotate(Count("pk")))
-    gauge = GaugeMetricFamily(name, words, labels=["state"])
+    gauge = GaugeMetricFamily(name, help_text, labels=["state"])
     for state in states:
         gauge.add_metric([state], counts.get(state, 0))
     return gauge
@@ -114,8 +114,11 @@ def _decisions() -> Metric:
 
 
 def _phases() -> Metric:
-    """approval: made until approved; queue: until the ceremony began; round_k: until its messages were there;
-    certificate: from then until Success."""
+    """Return a histogram of the phase durations of recent successful ceremonies.
+
+    `approval` lasts from creation to approval, and `queue` until the ceremony starts. `round_k` lasts until
+    the round's messages have arrived, and `certificate` from the last round until success.
+    """
     family = HistogramMetricFamily(
         "quorate_phase_seconds",
         "Phases of ceremonies that succeeded, of requests made in the last hour.",
@@ -128,9 +131,10 @@ def _phases() -> Metric:
 
 
 def _durations() -> dict[str, list[float]]:
+    """Return the durations in seconds of each phase of recent successful ceremonies, by phase name."""
     recent = Ceremony.objects.filter(request_id__gte=_first_id(_HOUR), state=CeremonyState.SUCCEEDED)
     ceremonies = list(recent.order_by("-request_id").select_related("request")[:_MAX_CEREMONIES])
-    ids = [each.request_id for each in ceremonies]
+    ids = [row.request_id for row in ceremonies]
     approved = dict(
         RequestEvent.objects.filter(request__in=ids, state=State.APPROVED)
         .order_by()
@@ -141,19 +145,22 @@ def _durations() -> dict[str, list[float]]:
     messages = Message.objects.filter(ceremony__in=ceremonies, type=ROUND_MESSAGE).order_by("round")
     for ceremony, number, time in messages.values_list("ceremony", "round").annotate(Max("received_at")):
         rounds[ceremony].append((f"round_{number}", time))
-    found: defaultdict[str, list[float]] = defaultdict(list)
-    for each in ceremonies:
+    durations: defaultdict[str, list[float]] = defaultdict(list)
+    for row in ceremonies:
         moments = [
-            ("", each.request.created_at),
-            ("approval", approved.get(each.request_id, each.started_at)),
+            ("", row.request.created_at),
+            ("approval", approved.get(row.request_id, row.started_at)),
         ]
-        moments += [("queue", each.started_at), *rounds[each.session_id]]
-        moments.append(("certificate", each.finished_at or each.progress_at))
+        moments += [("queue", row.started_at), *rounds[row.session_id]]
+        moments.append(("certificate", row.finished_at or row.progress_at))
         for (_, before), (phase, after) in pairwise(moments):
-            found[phase].append(max(0.0, (after - before).total_seconds()))
-    return found
+            durations[phase].append(max(0.0, (after - before).total_seconds()))
+    return durations
 
 
 def _first_id(age: timedelta) -> str:
-    """Ids of requests begin with the time at which they were made: the key is an index by time."""
+    """Return the lower bound of the ids of requests that are younger than `age`.
+
+    A request id starts with its creation time, so the primary key serves as an index by time.
+    """
     return (timezone.now() - age).strftime("%Y%m%d%H%M%S")

@@ -16,7 +16,7 @@ from vaults.models import Group, Node, Organisation, Vault
 
 
 class RequestType(models.TextChoices):
-    """The first three are the compatible API's; its calls and events show no others."""
+    """The type of a request. Only the first three exist in the Cobo-compatible endpoints and events."""
 
     KEY_GEN = "KeyGen"
     KEY_GEN_FROM_KEY_GROUP = "KeyGenFromKeyGroup"
@@ -35,7 +35,7 @@ COMPATIBLE_TYPES = (RequestType.KEY_GEN, RequestType.KEY_GEN_FROM_KEY_GROUP, Req
 
 
 class State(models.TextChoices):
-    """Our own, precise state; the compatible status is derived from it (tss.requests.lifecycle)."""
+    """The state of a request, from which Cobo's status is derived (`tss.responses.COMPATIBLE_STATUS`)."""
 
     AWAITING_APPROVAL = "AwaitingApproval"
     APPROVED = "Approved"
@@ -51,11 +51,13 @@ class State(models.TextChoices):
 OPEN_STATES = (State.AWAITING_APPROVAL, State.APPROVED, State.RUNNING)
 
 
-# A foreign key has `db_index=False` where another index begins with it: each signature writes them all.
+# A foreign key has `db_index=False` if another index starts with its column, because every Sign request has
+# to update all indexes.
 class TssRequest(models.Model):
-    """A request, its intent and where it stands. `version` rises with every transition (compare-and-swap)."""
+    """A request with its intent and state. Every change increments `version`, for compare-and-swap."""
 
-    id = models.CharField(primary_key=True, max_length=32)  # yyyymmddHHMMSS, milliseconds, 15 digits
+    # The id is yyyymmddHHMMSS, the milliseconds and 15 random digits.
+    id = models.CharField(primary_key=True, max_length=32)
     organisation = models.ForeignKey(
         Organisation, on_delete=models.PROTECT, related_name="tss_requests", db_index=False
     )
@@ -66,32 +68,34 @@ class TssRequest(models.Model):
     source_group = models.ForeignKey(
         Group, null=True, blank=True, on_delete=models.PROTECT, related_name="sourced_requests"
     )
-    # Whether the caller named the source holders (R21); then lists show them as it gave them.
+    # These are the source holders as the caller named them (R21). The list is empty if the coordinator chose
+    # them.
     source_node_ids = models.JSONField(default=list)
     type = models.CharField(max_length=20, choices=RequestType.choices)
     state = models.CharField(max_length=20, choices=State.choices, default=State.AWAITING_APPROVAL)
     state_reason = models.CharField(max_length=500, blank=True)
     failed_node_ids = models.JSONField(default=list)
-    # Of a Failed request: whether another attempt can help.
+    # For a Failed request, this is true if another attempt can help.
     retryable = models.BooleanField(default=False)
     version = models.PositiveIntegerField(default=0)
     attempt = models.PositiveSmallIntegerField(default=1)
-    # How many different holders must approve at least, and how many the protocol alone would need.
+    # These are the minimum numbers of distinct approving holders, with and without the vault's policy.
     approvals_needed = models.PositiveSmallIntegerField()
     protocol_minimum = models.PositiveSmallIntegerField()
     description = models.CharField(max_length=1000, blank=True)
     requester_member = models.ForeignKey(
         "vaults.Member", null=True, on_delete=models.PROTECT, related_name="+"
     )
-    # Of a Sign: the one whose payments it was asked to speed up or to call off.
+    # This is the Sign request whose payments this Sign speeds up or cancels.
     replaces = models.ForeignKey("self", null=True, on_delete=models.PROTECT, related_name="replaced_by")
-    # The API client's name for the payment, and its signed request as canonical JSON, for the nodes (R35).
+    # These are the API client's id for the payment, and its signed request as canonical JSON for the nodes
+    # (R35).
     external_id = models.CharField(max_length=255, blank=True, default="", db_default="")
     signed_request = models.TextField(blank=True, default="", db_default="")
-    intent = models.TextField()  # canonical JSON
+    intent = models.TextField()  # The intent is canonical JSON.
     digest = models.CharField(max_length=64, unique=True)
-    # Canonical JSON: the roster that the target group would have, the source's, the policy that governs, and
-    # the one that a PolicyChange would put in its place; "" where there is none.
+    # These documents are canonical JSON, or "" if absent: the target group's future roster, the source
+    # group's roster, the governing policy, and the policy that a PolicyChange would introduce.
     manifest = models.TextField()
     source_manifest = models.TextField(blank=True)
     policy = models.TextField()
@@ -99,19 +103,20 @@ class TssRequest(models.Model):
     created_at = models.DateTimeField(default=timezone.now)
     updated_at = models.DateTimeField(default=timezone.now)
     expires_at = models.DateTimeField()
-    # Of an approved one: when a worker looks at it, if not at once (tss.jobs).
+    # A worker handles an approved request at this time, or immediately if it is null (`tss.jobs`).
     look_at = models.DateTimeField(null=True, blank=True)
 
     class Meta:
         verbose_name = "TSS request"
         constraints: ClassVar = [
-            # Any number may sign with a group at once, also while another request changes it.
+            # Any number of Sign requests may be open for a group, even while another request changes the
+            # group.
             models.UniqueConstraint(
                 fields=["target_group"],
                 condition=Q(state__in=("AwaitingApproval", "Approved", "Running")) & ~Q(type="Sign"),
                 name="one_open_request_per_group",
             ),
-            # R12: never zero, and never fewer than the protocol needs.
+            # R12: a request never needs zero approvals, or fewer than the protocol needs.
             models.CheckConstraint(
                 condition=Q(protocol_minimum__gte=2, approvals_needed__gte=models.F("protocol_minimum")),
                 name="request_needs_approvals",
@@ -123,7 +128,7 @@ class TssRequest(models.Model):
             models.Index(fields=["organisation", "-created_at", "-id"], name="request_by_organisation"),
             models.Index(fields=["organisation", "state", "-created_at", "-id"], name="request_by_state"),
             models.Index(fields=["organisation", "type", "-created_at", "-id"], name="request_by_type"),
-            # The four states that the vendor shows as one status.
+            # Cobo's API shows these four states as one status.
             models.Index(
                 fields=["organisation", "-created_at", "-id"],
                 condition=Q(state__in=("Rejected", "Expired", "Cancelled", "Unsatisfiable")),
@@ -139,25 +144,26 @@ class TssRequest(models.Model):
             ),
             models.Index(fields=["vault", "-updated_at", "-id"], name="request_by_vault_update"),
             models.Index(fields=["vault", "state", "-created_at", "-id"], name="request_by_vault_state"),
-            # A node is shown the oldest first, of the few that are open.
+            # Nodes receive the few requests that await approval, oldest first.
             models.Index(
                 fields=["created_at"],
                 condition=Q(state="AwaitingApproval"),
                 name="awaiting_request_by_age",
             ),
-            # What changed a vault's policy or Main group, among all that it ever signed.
+            # This index finds a vault's governance changes among all its Sign requests.
             models.Index(
                 fields=["vault", "updated_at"],
                 condition=Q(type__in=("PolicyChange", "RoleChange", "Recovery"), state="Succeeded"),
                 name="decree_by_vault",
             ),
-            # The sweeper looks for the few that can still expire, however many have ended.
+            # The sweeper finds the few requests that can still expire, however many have ended.
             models.Index(
                 fields=["expires_at"],
                 condition=Q(state__in=("AwaitingApproval", "Approved")),
                 name="waiting_request_by_expiry",
             ),
-            # What waits for a worker; a Sign that begins with its last approval never enters it.
+            # These requests wait for a worker. A Sign that starts with its last approval never enters this
+            # index.
             models.Index(fields=["vault"], condition=Q(state="Approved"), name="approved_request"),
         ]
 
@@ -166,7 +172,7 @@ class TssRequest(models.Model):
 
 
 class RequestEvent(models.Model):
-    """One line of a request's timeline, written in the transaction of the transition."""
+    """An entry in a request's timeline, written in the same transaction as the change that it records."""
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="events", db_index=False)
     version = models.PositiveIntegerField()
@@ -186,7 +192,7 @@ class RequestEvent(models.Model):
 
 
 class Proofs(models.TextChoices):
-    """What a node was shown to prove a request by (tss.nodes.proved)."""
+    """How much of the vault's history a node was sent to verify a request (`tss.nodes.proved`)."""
 
     KNOWN = "", "nothing that it had not proved before"
     SOME = "some", "what it had not proved before"
@@ -197,20 +203,22 @@ class Proofs(models.TextChoices):
 
 
 class Voter(models.Model):
-    """A holder that a request is shown to: it votes as a source holder, a target holder, or both; or, with
-    neither, it is only told (R17)."""
+    """A holder that receives a request.
+
+    It votes as a source holder, as a target holder, or as both. If it is neither, it is only notified (R17).
+    """
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="voters", db_index=False)
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="votes")
     name = models.CharField(max_length=100)
     source = models.BooleanField(default=False)
     target = models.BooleanField(default=False)
-    # R14: the requester's own vote does not count among source holders.
+    # R14: the requester's own vote does not count among the source holders.
     counts_as_source = models.BooleanField(default=False)
-    # Of a target holder: what the new roster will say of it.
+    # For a target holder, this becomes `Holder.signer` in the new roster.
     signer = models.BooleanField(default=False)
     proofs = models.CharField(max_length=7, choices=Proofs.choices, default=Proofs.KNOWN, blank=True)
-    # How many certificates and decrees the pages had until now.
+    # This counts the certificates and governance changes in the pages sent so far.
     proofs_shown = models.PositiveIntegerField(default=0)
 
     class Meta:
@@ -218,7 +226,7 @@ class Voter(models.Model):
             models.UniqueConstraint(fields=["request", "node"], name="one_voter_per_holder")
         ]
         indexes: ClassVar = [
-            # Asked with every call of a node; mostly there is none.
+            # Every sync request queries this index, which is usually empty.
             models.Index(
                 fields=["node"],
                 condition=Q(proofs__in=("some", "page", "all", "lacking")),
@@ -237,16 +245,16 @@ class Decision(models.TextChoices):
 
 
 class SignedBy(models.TextChoices):
-    """A holder's vote has its node's signature, and a passkey's where its card asks for one (R7)."""
+    """The signer of a decision. An approval needs the node, and a passkey if the card requires it (R7)."""
 
     NODE = "node"
     PASSKEY = "passkey"
 
 
 class Approval(models.Model):
-    """A holder's signed decision; `signed` is the wire form that every node verifies itself.
+    """A holder's signed decision. `signed` is the wire form, which every node verifies for itself.
 
-    A withdrawal takes the place of the holder's approval.
+    A withdrawal overwrites the holder's approval.
     """
 
     request = models.ForeignKey(
@@ -257,7 +265,8 @@ class Approval(models.Model):
     decision = models.CharField(max_length=8, choices=Decision.choices)
     reason = models.CharField(max_length=500, blank=True)
     signed = models.JSONField()
-    # Envelopes (base64) that the node has sent with it, until the request goes on (tss.ceremonies.early).
+    # These are the Base64 envelopes of the early round (`tss.ceremonies.early`). They are cleared when the
+    # request starts or ends.
     early = models.TextField(blank=True, default="", db_default="")
     received_at = models.DateTimeField(default=timezone.now)
 
@@ -271,7 +280,9 @@ class Approval(models.Model):
 
 
 class Refusal(models.Model):
-    """Why a node would not take part, in its own words; shown to people, binds nobody."""
+    """A node's own explanation of why it will not take part in a request. It is informational and not
+    binding.
+    """
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="refusals")
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
@@ -289,8 +300,10 @@ class Refusal(models.Model):
 
 
 class Introduction(models.Model):
-    """A holder's signed word that its operator has pinned another node, for those that let others introduce
-    (wire.introduction)."""
+    """A holder's signed statement that its operator has pinned another node (`wire.introduction`).
+
+    It is relayed to nodes that accept introductions. The field `word` holds the signed statement.
+    """
 
     request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="introductions")
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
@@ -310,8 +323,11 @@ class Introduction(models.Model):
 
 
 class CeremonyState(models.TextChoices):
-    """STALLED: it has failed after all had prepared their shares, so some may have activated theirs; no other
-    attempt takes its place, and what is missing is welcome at any time (R26)."""
+    """The state of a ceremony.
+
+    A STALLED ceremony failed after all participants had prepared their shares, so some may have activated
+    them. No other attempt replaces it, and it accepts its missing messages at any time (R26).
+    """
 
     OPEN = "open"
     STALLED = "stalled"
@@ -320,7 +336,7 @@ class CeremonyState(models.TextChoices):
 
 
 class Ceremony(models.Model):
-    """One attempt to run a request's protocol; `round` is the first whose messages are not complete yet."""
+    """One attempt to run a request's MPC protocol. `round` is the first round that is not complete yet."""
 
     session_id = models.CharField(primary_key=True, max_length=64)
     request = models.ForeignKey(
@@ -328,11 +344,11 @@ class Ceremony(models.Model):
     )
     vault = models.ForeignKey(Vault, on_delete=models.PROTECT, related_name="ceremonies")
     attempt = models.PositiveSmallIntegerField()
-    # Of a first attempt: whether its first messages came with the approvals.
+    # This is true for a first attempt whose first-round messages arrived with the approvals.
     early = models.BooleanField(default=False, db_default=False)
     protocol = models.CharField(max_length=32)
     changes_shares = models.BooleanField(default=True)
-    # Node ids of the source holders that deal or sign in this attempt (R21); empty for KeyGen.
+    # These are the node ids of the source holders that deal or sign in this attempt (R21). A KeyGen has none.
     dealers = models.JSONField(default=list)
     participants = models.PositiveSmallIntegerField()
     rounds = models.PositiveSmallIntegerField()
@@ -340,16 +356,17 @@ class Ceremony(models.Model):
     round = models.PositiveSmallIntegerField(default=0)
     reason = models.CharField(max_length=500, blank=True)
     blamed_node_ids = models.JSONField(default=list)
-    # Whether what the blamed nodes signed proves it; else they were silent, or blamed by others' words.
+    # This is true if the blamed nodes' signed messages prove the fault, and false if they were silent or only
+    # accused.
     proven = models.BooleanField(default=False)
-    # Whose word it was.
+    # This is the node that made an unproven accusation.
     accuser_node_id = models.CharField(max_length=64, blank=True, default="")
     started_at = models.DateTimeField(default=timezone.now)
     progress_at = models.DateTimeField(default=timezone.now)
     deadline = models.DateTimeField()
     finished_at = models.DateTimeField(null=True, blank=True)
-    # When a worker looks at it, if not when the round's time is over (tss.jobs); how often one has since the
-    # last progress.
+    # `look_at` is the time of a worker's next check, which defaults to the round timeout (`tss.jobs`).
+    # `looks` counts the checks since the last progress.
     look_at = models.DateTimeField(null=True, blank=True)
     looks = models.PositiveIntegerField(default=0, db_default=0)
 
@@ -357,7 +374,7 @@ class Ceremony(models.Model):
         verbose_name_plural = "ceremonies"
         constraints: ClassVar = [
             models.UniqueConstraint(fields=["request", "attempt"], name="one_ceremony_per_attempt"),
-            # R24: one running share-changing ceremony per key.
+            # R24: only one ceremony that changes shares may run for a key.
             models.UniqueConstraint(
                 fields=["vault"],
                 condition=Q(state="open", changes_shares=True),
@@ -365,7 +382,7 @@ class Ceremony(models.Model):
             ),
         ]
         indexes: ClassVar = [
-            # Asked for with every call of a node.
+            # Every sync request queries the open ceremonies.
             models.Index(fields=["state"], condition=Q(state="open"), name="open_ceremony"),
             models.Index(fields=["state"], condition=Q(state="stalled"), name="stalled_ceremony"),
         ]
@@ -375,12 +392,12 @@ class Ceremony(models.Model):
 
     @property
     def session_attempt(self) -> int:
-        """The attempt as its session id has it (R20)."""
+        """Return the attempt number from which the session id is derived (R20)."""
         return EARLY if self.early else self.attempt
 
 
 class Participant(models.Model):
-    """A node in a ceremony; `index` is its place among the participants of the session (wire.session)."""
+    """A node in a ceremony. `index` is its position among the session's participants (`wire.session`)."""
 
     ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="members", db_index=False)
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="ceremonies")
@@ -398,7 +415,7 @@ class Participant(models.Model):
 
 
 class Message(models.Model):
-    """One immutable mailbox slot (R22)."""
+    """A signed envelope in a write-once slot of a ceremony's mailbox (R22)."""
 
     ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="messages", db_index=False)
     type = models.PositiveSmallIntegerField()
@@ -422,7 +439,8 @@ class Message(models.Model):
 class SigningResult(models.Model):
     """The verified signatures of a Sign request, in the order of its items.
 
-    signatures: {"signature", "public_key"} in hex, and "recovery_id" for ECDSA (ceremonies/signatures.py).
+    Each entry of `signatures` has "signature" and "public_key" in hex, and for ECDSA also "recovery_id" and
+    "der" (`tss.ceremonies.signatures`).
     """
 
     request = models.OneToOneField(TssRequest, on_delete=models.CASCADE, related_name="signing_result")
@@ -452,7 +470,7 @@ class EvidenceKind(models.TextChoices):
 class Evidence(models.Model):
     """Two validly signed envelopes that cannot both be honest (R22).
 
-    reporter: the node that handed them in; null: the mailbox itself saw them.
+    `reporter` is the node that submitted them, or null if the coordinator's mailbox detected the conflict.
     """
 
     ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="evidence")
@@ -477,11 +495,11 @@ class Evidence(models.Model):
 
 
 class ShareSet(models.Model):
-    """The certified shares of one group at one epoch; `certificate` is the encoded certificate (R25).
+    """The certified shares of one group at one epoch. `certificate` is the encoded certificate (R25).
 
-    manifest: the roster of the set, canonical JSON; previous_hash: hash of the certificate of the set that
-    dealt this one, "" for KeyGen; active: it is the set that its group uses now;
-    superseded_at: when a later set took its place, or its group was retired.
+    `manifest` is the set's roster as canonical JSON. `previous_hash` is the certificate hash of the set that
+    dealt this set, or "" for a KeyGen. `active` marks the set that the group currently uses. `superseded_at`
+    is when a later set replaced it or its group was retired.
     """
 
     group = models.ForeignKey(Group, on_delete=models.PROTECT, related_name="share_sets")
@@ -506,8 +524,11 @@ class ShareSet(models.Model):
 
 
 class ShareBackup(models.Model):
-    """A holder's word that a backup of its node has its share of this set. drilled_at: when it last started a
-    copy of itself from one (tss.nodes.backups)."""
+    """A node's report that one of its backups contains its share of this set (`tss.nodes.backups`).
+
+    `drilled_at` is the time of the last restore test, in which the node started a copy of itself from a
+    backup.
+    """
 
     share_set = models.ForeignKey(ShareSet, on_delete=models.CASCADE, related_name="backups")
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
@@ -524,7 +545,7 @@ class ShareBackup(models.Model):
 
 
 class SetStatement(models.Model):
-    """A holder's signed word about its share of a set: erased or abandoned (R26, R28)."""
+    """A holder's signed statement that it has erased or abandoned its share of a set (R26, R28)."""
 
     ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="statements")
     node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
@@ -542,11 +563,11 @@ class SetStatement(models.Model):
 
 
 class ReportedSet(models.Model):
-    """A holder's word that its newest share set of a group is another than this database's.
+    """A node's report that its newest share set of a group has a different epoch than the database's.
 
-    Behind, its node was away or was restored from an old backup, and is shown the set (nodes/catching_up.py).
-    Ahead, this database was restored from an old dump, and nothing that changes shares of the vault starts
-    until the set is here (tss.nodes.reconcile).
+    If the node is behind, it was offline or restored from an old backup, and it is sent the missing
+    certificates (`tss.nodes.catching_up`). If it is ahead, the database was restored from an old dump, and
+    the vault's requests wait until the set has been restored (`tss.nodes.reconcile`).
     """
 
     group = models.ForeignKey(Group, on_delete=models.CASCADE, related_name="reported_sets")
@@ -564,10 +585,10 @@ class ReportedSet(models.Model):
 
 
 class ProvedSet(models.Model):
-    """The newest set of a group that a node has proved for itself, as far as its calls show.
+    """The newest share set of a group that a node has verified, as far as its sync requests show.
 
-    What it is shown with later requests begins after that set, and after the vault's decrees until then
-    (tss.nodes.proved).
+    Later requests include only the certificates after this set, and the governance changes after
+    `decrees_until` (`tss.nodes.proved`).
     """
 
     node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
@@ -585,7 +606,10 @@ class ProvedSet(models.Model):
 
 
 class Freeze(models.Model):
-    """The last word of a holder that stops a vault (wire.freeze), until the Main group has voted."""
+    """A holder's latest freeze of a vault (`wire.freeze`), which lasts until the Main group votes to lift it.
+
+    The field `word` holds the signed statement.
+    """
 
     vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="freezes")
     node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
@@ -606,10 +630,10 @@ class Freeze(models.Model):
 
 
 class PolicyStatement(models.Model):
-    """A node's latest signed statement of the policy that it enforces (wire.policy_statement).
+    """A node's latest signed statement of the policy that it enforces (`wire.policy_statement`).
 
-    statement: null until the node has sent one; has_news: the vault has a governance change or a statement
-    that the node has not fetched.
+    `statement` is null until the node has sent one. `has_news` is true if the vault has a governance change
+    or a statement that the node has not fetched.
     """
 
     vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)

@@ -1,4 +1,4 @@
-"""The node API: what signer nodes call, and nobody else."""
+"""URL patterns of the node API, which only signer nodes use."""
 
 from django.urls import path
 

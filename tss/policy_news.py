@@ -1,4 +1,4 @@
-"""Which nodes have not fetched the latest governance changes or policy statements of a vault (R12)."""
+"""Tracking of the nodes that lack a vault's latest governance changes or policy statements (R12)."""
 
 import uuid
 
@@ -7,7 +7,7 @@ from tss import waking
 from tss.models import PolicyStatement
 from vaults.models import Holder, Node
 
-# Asked with every sync call. A node that has more news hears of the rest when it has fetched these.
+# The query runs in every sync request. A node learns of further vaults after it has fetched these.
 _MAX_ANNOUNCED = 64
 _ANNOUNCED = CompiledQuery(
     lambda node: PolicyStatement.objects.filter(node=node, has_news=True).values_list("vault", flat=True)[
@@ -17,7 +17,7 @@ _ANNOUNCED = CompiledQuery(
 
 
 def announce(vault_id: uuid.UUID) -> None:
-    """Tell every holder's node of a governance change, in a transaction that holds the vault."""
+    """Flag a governance change for every holder's node and wake the nodes. The caller must lock the vault."""
     node_ids = set(Holder.objects.filter(group__vault=vault_id).values_list("node", flat=True))
     rows = [PolicyStatement(vault_id=vault_id, node_id=node_id) for node_id in sorted(node_ids)]
     PolicyStatement.objects.bulk_create(rows, ignore_conflicts=True)
@@ -26,10 +26,12 @@ def announce(vault_id: uuid.UUID) -> None:
 
 
 def mark(vault_id: uuid.UUID) -> None:
-    """Note news that can wait for each node's next sync call, in a transaction that holds the vault."""
+    """Flag an update that each node learns of at its next sync, without waking it. The caller must lock the
+    vault.
+    """
     PolicyStatement.objects.filter(vault=vault_id).update(has_news=True)
 
 
 def query(node: Node) -> BoundQuery:
-    """Return the query for the ids of the vaults that have news for the node."""
+    """Return the query for the ids of the vaults that have policy updates for the node."""
     return _ANNOUNCED.bind(node=node.pk)

@@ -1,6 +1,7 @@
-"""What a request is judged by: its documents, and the certificates and decrees that lead to them (R3, R12).
+"""The proofs by which a node verifies a request: its documents, certificate chain and governance changes.
 
-Nothing here is believed for where it comes from: whoever gets it walks from an anchor that it has pinned.
+A node does not trust any of this because it comes from the coordinator. It verifies the chain from its own
+pinned trust anchor (R3, R12).
 """
 
 import base64
@@ -25,7 +26,7 @@ _SUCCEEDED = CompiledQuery(
         vault=vault, type__in=_DECREES, state=State.SUCCEEDED, updated_at__gte=since
     )
 )
-# Each hop is a look into an index, so that what is new costs the same however old the vault is.
+# Each step is an index lookup, so the cost depends on the new certificates and not on the vault's age.
 _PATH = """
 WITH RECURSIVE path(id, previous_hash) AS (
     SELECT id, previous_hash FROM tss_shareset WHERE certificate_hash IN ({tips})
@@ -40,8 +41,11 @@ SELECT id, certificate FROM tss_shareset WHERE id IN (SELECT id FROM path) ORDER
 
 @dataclass(frozen=True)
 class Proved:
-    """What somebody has proved of a vault: the sets with these certificate hashes with all before them, and
-    the decrees until then."""
+    """The part of a vault's history that a node has already verified.
+
+    It covers the share sets whose certificate hashes are in `sets`, all their predecessors, and the
+    governance changes up to `decrees_until`.
+    """
 
     sets: frozenset[str] = frozenset()
     decrees_until: datetime = datetime(1, 1, 1, tzinfo=UTC)
@@ -53,36 +57,41 @@ class Proved:
 NOTHING = Proved()
 
 
-def query(request: TssRequest, proved: Proved) -> BoundQuery:
+def query(request: TssRequest, verified: Proved) -> BoundQuery:
     """Return the query that `documents` runs for every request that has a source group."""
-    return _SUCCEEDED.bind(vault=request.vault_id, since=proved.decrees_until)
+    return _SUCCEEDED.bind(vault=request.vault_id, since=verified.decrees_until)
 
 
-def documents(request: TssRequest, proved: Proved = NOTHING) -> dict[str, Any]:
-    """All that a node needs to judge the request and has not `proved` (docs/protocol.md, section 5)."""
-    past = decrees_of(request.vault_id, proved.decrees_until) if intent_of(request.intent).source else []
-    return _documents(request, past, proved)
+def documents(request: TssRequest, verified: Proved = NOTHING) -> dict[str, Any]:
+    """Return everything that a node needs to verify the request, except the history that it has `verified`.
+
+    See docs/protocol.md, section 5.
+    """
+    governance_changes = (
+        decrees_of(request.vault_id, verified.decrees_until) if intent_of(request.intent).source else []
+    )
+    return _documents(request, governance_changes, verified)
 
 
 def documents_as_of(request: TssRequest) -> dict[str, Any]:
     """Return all documents of a successful request, without the governance changes that came after it."""
     ended = _succeeded_at(request)
-    past = [
+    governance_changes = [
         each for each in decrees_of(request.vault_id, NOTHING.decrees_until) if _succeeded_at(each) <= ended
     ]
-    return _documents(request, past, NOTHING)
+    return _documents(request, governance_changes, NOTHING)
 
 
-def _documents(request: TssRequest, past: list[TssRequest], proved: Proved) -> dict[str, Any]:
+def _documents(request: TssRequest, governance_changes: list[TssRequest], verified: Proved) -> dict[str, Any]:
     intent = intent_of(request.intent)
-    wanted = [intent, *(intent_of(decree.intent) for decree in past)]
-    chain = certificates(wanted, proved.sets) if intent.source else ()
+    intents = [intent, *(intent_of(change.intent) for change in governance_changes)]
+    chain = certificates(intents, verified.sets) if intent.source else ()
     return {
         **_texts(request),
         # Nodes before 0.3.0 skip fields that they do not know.
         **({"signed_request": request.signed_request} if request.signed_request else {}),
         "certificates": [to_base64(certificate) for certificate in chain],
-        "decrees": [as_decree(decree) for decree in past],
+        "decrees": [as_decree(change) for change in governance_changes],
     }
 
 
@@ -92,17 +101,17 @@ def as_decree(request: TssRequest) -> dict[str, Any]:
 
 
 def proved_with(request: TssRequest) -> Proved:
-    """What a node has proved once it has judged the request."""
+    """Return the history that a node has verified once it has verified the request."""
     return Proved(frozenset(named_sets([intent_of(request.intent)])), request.created_at)
 
 
-def certificates(intents: Iterable[Intent], proved: Collection[str] = ()) -> tuple[bytes, ...]:
-    """The certificates from the KeyGen's on to the sets that these intents name, oldest first."""
-    return path_of(named_sets(intents), proved)
+def certificates(intents: Iterable[Intent], verified: Collection[str] = ()) -> tuple[bytes, ...]:
+    """Return the certificate chain from the KeyGen to the sets that these intents name, oldest first."""
+    return path_of(named_sets(intents), verified)
 
 
 def named_sets(intents: Iterable[Intent]) -> set[str]:
-    """The certificate hashes of the sets that these intents name."""
+    """Return the certificate hashes of all share sets that these intents name."""
     named = set()
     for intent in intents:
         references = (intent.source, intent.target, *intent.retires)
@@ -111,17 +120,19 @@ def named_sets(intents: Iterable[Intent]) -> set[str]:
     return named
 
 
-def path_of(tips: Collection[str], proved: Collection[str] = ()) -> tuple[bytes, ...]:
-    """The certificates from the KeyGens', or from after sets in `proved`, on to the sets with these
-    certificate hashes, oldest first."""
-    # "" is what a KeyGen's set names as its previous one.
-    known = {*proved, ""}
-    wanted = set(tips) - known
-    if not wanted:
+def path_of(tips: Collection[str], verified: Collection[str] = ()) -> tuple[bytes, ...]:
+    """Return the encoded certificates that lead to the certificate hashes in `tips`, oldest first.
+
+    Each chain starts at the KeyGen, or after a share set whose hash is in `verified`.
+    """
+    # The share set of a KeyGen has "" as its previous hash.
+    known = {*verified, ""}
+    missing = set(tips) - known
+    if not missing:
         return ()
-    holders = {"tips": ", ".join(["%s"] * len(wanted)), "proved": ", ".join(["%s"] * len(known))}
-    rows = ShareSet.objects.raw(_PATH.format(**holders), [*wanted, *known])
-    return tuple(bytes(each.certificate) for each in rows)
+    placeholders = {"tips": ", ".join(["%s"] * len(missing)), "proved": ", ".join(["%s"] * len(known))}
+    rows = ShareSet.objects.raw(_PATH.format(**placeholders), [*missing, *known])
+    return tuple(bytes(share_set.certificate) for share_set in rows)
 
 
 def to_base64(data: bytes) -> str:
@@ -129,7 +140,7 @@ def to_base64(data: bytes) -> str:
 
 
 def from_base64(text: str) -> bytes:
-    """Strict base64. Raises ItemRefused."""
+    """Decode strict Base64. Raises ItemRefused."""
     try:
         return base64.b64decode(text, validate=True)
     except ValueError:
@@ -137,13 +148,15 @@ def from_base64(text: str) -> bytes:
 
 
 def decrees_of(vault_id: uuid.UUID, since: datetime = NOTHING.decrees_until) -> list[TssRequest]:
-    """The requests of the vault that changed its policy or which group is Main, oldest first (R12, R16)."""
+    """Return the requests that changed the vault's policy or Main group, oldest first (R12, R16)."""
     succeeded = _SUCCEEDED(vault=vault_id, since=since)
     prefetch_related_objects(succeeded, "approvals", "events")
-    decrees = [
-        each for each in succeeded if _succeeded_at(each) >= since and not _in_place(intent_of(each.intent))
+    changes = [
+        request
+        for request in succeeded
+        if _succeeded_at(request) >= since and not _in_place(intent_of(request.intent))
     ]
-    return sorted(decrees, key=lambda each: (_succeeded_at(each), each.pk))
+    return sorted(changes, key=lambda request: (_succeeded_at(request), request.pk))
 
 
 def _succeeded_at(request: TssRequest) -> datetime:
@@ -151,12 +164,13 @@ def _succeeded_at(request: TssRequest) -> datetime:
 
 
 def _in_place(intent: Intent) -> bool:
-    """Whether it is a Recovery of the Main group itself, after which the same group is Main."""
+    """Return whether the intent is a Recovery of the existing Main group, which stays the Main group."""
     return intent.type == RequestType.RECOVERY and bool(intent.target.certificate_hash)
 
 
-def _final(decree: TssRequest) -> str:
-    rows = ShareSet.objects.filter(ceremony__request=decree)
+def _final(change: TssRequest) -> str:
+    """Return the certificate of the share set that the request created, in Base64, or ""."""
+    rows = ShareSet.objects.filter(ceremony__request=change)
     certificate = rows.values_list("certificate", flat=True).first()
     return to_base64(bytes(certificate)) if certificate else ""
 

@@ -1,4 +1,4 @@
-"""Reads of requests. Everything is seen through an organisation: another tenant's request does not exist."""
+"""Read queries for requests. Each is scoped to an organisation, so other tenants' requests are not found."""
 
 import uuid
 
@@ -19,12 +19,12 @@ _ONE = CompiledQuery(
 
 
 def count_scope(group_id: uuid.UUID | str) -> str:
-    """The counter (vaults.counts) of the compatible requests of one target group."""
+    """Return the name of the counter (`vaults.counts`) for a target group's Cobo-compatible requests."""
     return f"tss_requests:{group_id}"
 
 
 def requests(organisation: Organisation) -> "QuerySet[TssRequest]":
-    """All requests with what tss.representation.serialize_request reads."""
+    """Select the organisation's requests, prefetching what `tss.representation.serialize_request` reads."""
     rows = TssRequest.objects.filter(organisation=organisation)
     return rows.prefetch_related("approvals", "voters")
 
@@ -35,38 +35,38 @@ def queries(organisation: Organisation, request_id: str) -> list[BoundQuery]:
 
 
 def get_request(*, organisation: Organisation, request_id: str) -> TssRequest:
-    """One request of any type. Raises ServiceError 2028."""
-    asked = queries(organisation, request_id)
-    with preload(*asked):
-        found, decided = (each() for each in asked)
+    """Return a request of any type, with its approvals cached. Raises ServiceError 2028."""
+    bound_queries = queries(organisation, request_id)
+    with preload(*bound_queries):
+        found, approval_rows = (query() for query in bound_queries)
     if not found:
         raise not_found("TSS request")
     request: TssRequest = found[0]
-    # The voters are read where they matter: where a member asked for it (R14).
-    approvals.know_approvals(request, decided)
+    # The voters are loaded later, because they matter only if a member created the request (R14).
+    approvals.know_approvals(request, approval_rows)
     return request
 
 
 def get_compatible_request(*, vault: Vault, request_id: str) -> TssRequest:
-    """One request of a vault that the compatible API knows. Raises ServiceError 2028."""
-    found = get_request(organisation=vault.organisation, request_id=request_id)
-    if found.vault_id != vault.pk or found.type not in COMPATIBLE_TYPES:
+    """Return a request of the vault whose type exists in Cobo's API. Raises ServiceError 2028."""
+    request = get_request(organisation=vault.organisation, request_id=request_id)
+    if request.vault_id != vault.pk or request.type not in COMPATIBLE_TYPES:
         raise not_found("TSS request")
-    return found
+    return request
 
 
 def compatible_requests(*, vault: Vault, group_id: uuid.UUID) -> "QuerySet[TssRequest]":
-    """The requests whose target is the group, as far as the compatible API knows them."""
+    """Select the requests that target the group and whose type exists in Cobo's API."""
     return requests(vault.organisation).filter(vault=vault, target_group=group_id, type__in=COMPATIBLE_TYPES)
 
 
 def number_of_group(group_id: uuid.UUID | str) -> int:
-    """How many of them there are, without counting."""
+    """Return the number of the group's Cobo-compatible requests, from a stored counter."""
     return counts.total(count_scope(group_id))
 
 
 def first_set(node: Node, vault_id: str) -> ShareSet | None:
-    """The shares with which a vault's key began, if the node may be in a group of it."""
+    """Return the vault's first share set, or None unless the vault belongs to the node's organisation."""
     sets = ShareSet.objects.filter(group__vault__organisation=node.organisation_id, previous_hash="")
     try:
         return sets.filter(group__vault=uuid.UUID(vault_id)).select_related("ceremony__request").first()
@@ -75,21 +75,22 @@ def first_set(node: Node, vault_id: str) -> ShareSet | None:
 
 
 def described(rows: "QuerySet[TssRequest]", text: str) -> "QuerySet[TssRequest]":
-    """Those whose description contains `text` in any case; begins with it on SQLite, which has no trigrams.
+    """Filter requests by a case-insensitive search for `text` in their description.
 
-    Migration 0002 makes the indexes that answer it.
+    SQLite has no trigram index, so it matches only the start of the description. Migration 0002 creates the
+    indexes.
     """
     if connection.vendor != "postgresql":
         return rows.filter(description__istartswith=text)
     if numbers := _five_digits(text):
-        # Not LIKE, for which the planner would read the trigrams as well.
+        # LIKE is avoided, because the planner would then read the trigram index as well.
         rows = rows.alias(place=StrIndex(Upper("description"), Upper(Value(text))))
         return rows.filter(_HoldsNumbers("description", Value(numbers)), place__gt=0)
     return rows.filter(description__icontains=text)
 
 
 class _HoldsNumbers(Func):
-    """Whether a text has all of these runs of five digits."""
+    """An SQL condition that is true if a text contains all the given runs of five digits."""
 
     template = "five_digits(%(expressions)s::integer[]"
     arg_joiner = ") @> "
@@ -97,6 +98,6 @@ class _HoldsNumbers(Func):
 
 
 def _five_digits(text: str) -> list[int]:
-    """Each run of five digits, as the database's function of that name finds them."""
+    """Return every run of five digits in the text, as the SQL function `five_digits` does."""
     runs = (text[at : at + 5] for at in range(len(text) - 4))
     return [int(run) for run in runs if run.isascii() and run.isdecimal()]

@@ -1,4 +1,4 @@
-"""Celery tasks: each takes an id and calls a service; all of them may run twice or not at all."""
+"""Celery tasks for requests and ceremonies. Each task may safely run twice or be lost."""
 
 from celery import shared_task
 
@@ -10,18 +10,18 @@ from tss.requests import retention, schedule
 
 @shared_task(name=jobs.DO_JOB)
 def do_job(kind: str, reference: str) -> None:
-    """Do the step that is due for a request or a ceremony."""
+    """Run the step that is due for a request or a ceremony."""
     driver.run(jobs.JobKind(kind), reference)
 
 
 @shared_task(name="tss.tasks.run_job")
 def run_job(job_id: int) -> None:
-    """What 0.1.0 has left in the queue: the next sweep finds the work."""
+    """Discard a task that release 0.1.0 left in the queue. The next sweep finds its work."""
 
 
 @shared_task(name="tss.tasks.sweep")
 def sweep() -> None:
-    """Ring for due jobs that nobody works on, expire what is overdue, ask for the Refreshes that are due."""
+    """Enqueue due jobs, expire overdue requests, create scheduled Refresh requests, and write a heartbeat."""
     for kind, reference in jobs.due():
         jobs.deliver(kind, reference)
     services.expire_overdue()
@@ -31,5 +31,5 @@ def sweep() -> None:
 
 @shared_task(name="tss.tasks.prune")
 def prune() -> None:
-    """Delete what has been kept long enough."""
+    """Delete the rows whose retention period has ended."""
     retention.prune()

@@ -1,4 +1,4 @@
-"""How the votes of a request stand: counted from its documents and its decisions, never from a counter."""
+"""Vote tallies of a request. They are computed from its documents and decisions, never from a counter."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -14,10 +14,10 @@ from wire.fields import WireError
 
 @dataclass(frozen=True)
 class Tally:
-    """One vote and where it stands.
+    """The status of one vote.
 
-    counting: who can still be counted, so without the requester's own source vote (R14) and whoever rejected
-    or withdrew; received: those of them who approved.
+    `counting` has the nodes that can still be counted, which excludes the requester's own source nodes (R14)
+    and holders that rejected or withdrew. `received` has those among them that approved.
     """
 
     vote: Vote
@@ -30,45 +30,45 @@ class Tally:
 
 
 def decisions_of(request: TssRequest) -> dict[str, str]:
-    """Node id -> the holder's decision. Reads `approvals`.
+    """Return each holder's effective decision, by node id. Reads the request's approvals.
 
-    An approval is there once it has every signature that the holder's card asks for; a rejection or
-    withdrawal needs one only (R13).
+    An approval is effective once it has every signature that the holder's card requires. A rejection or
+    withdrawal needs only one signature (R13).
     """
-    given: dict[str, dict[str, str]] = {}
+    by_node: dict[str, dict[str, str]] = {}
     for row in approvals_of(request):
-        given.setdefault(row.node_id, {})[row.kind] = row.decision
+        by_node.setdefault(row.node_id, {})[row.kind] = row.decision
     by_passkey = _need_passkey(request)
     decisions = {}
-    for node_id, by_kind in given.items():
-        stronger = [each for each in (REJECT, WITHDRAW) if each in by_kind.values()]
+    for node_id, by_kind in by_node.items():
+        vetoes = [each for each in (REJECT, WITHDRAW) if each in by_kind.values()]
         kinds = {SignedBy.NODE, SignedBy.PASSKEY} if node_id in by_passkey else {SignedBy.NODE}
-        if stronger:
-            decisions[node_id] = stronger[0]
+        if vetoes:
+            decisions[node_id] = vetoes[0]
         elif kinds <= set(by_kind):
             decisions[node_id] = str(Decision.APPROVE)
     return decisions
 
 
 def lacking_signatures(request: TssRequest) -> dict[str, str]:
-    """Node id -> the kind (SignedBy) that a holder still owes whose other signature is an approval."""
-    given: dict[str, set[str]] = {}
+    """Return the missing kind of signature (`SignedBy`) of each half-signed approval, by node id."""
+    approved_kinds: dict[str, set[str]] = {}
     for row in approvals_of(request):
         if row.decision == Decision.APPROVE:
-            given.setdefault(row.node_id, set()).add(row.kind)
+            approved_kinds.setdefault(row.node_id, set()).add(row.kind)
     by_passkey = _need_passkey(request)
     return {
         node_id: str(SignedBy.NODE if kinds == {SignedBy.PASSKEY} else SignedBy.PASSKEY)
-        for node_id, kinds in given.items()
+        for node_id, kinds in approved_kinds.items()
         if len(kinds) == 1 and (node_id in by_passkey or kinds == {SignedBy.PASSKEY})
     }
 
 
 def tallies(request: TssRequest, decisions: Mapping[str, str] | None = None) -> tuple[Tally, ...]:
-    """Each vote of the request; for a member's request this reads `voters`.
+    """Return the tally of each vote that the request must win. Reads the voters if a member made the request.
 
-    decisions: by node id, read here where the caller has not. Raises CanonicalError or WireError for
-    documents that somebody spoilt.
+    `decisions` is the result of `decisions_of`, if the caller already has it. Raises CanonicalError or
+    WireError if the stored documents are corrupt.
     """
     if decisions is None:
         decisions = decisions_of(request)
@@ -77,7 +77,7 @@ def tallies(request: TssRequest, decisions: Mapping[str, str] | None = None) -> 
 
 
 def least_voters(votes: Collection[Vote]) -> int:
-    """How many different holders it takes at least to win all votes, where one may count in two."""
+    """Return the fewest distinct holders that can win all votes, where a holder may count in two votes."""
     total = sum(vote.needed for vote in votes)
     if len(votes) < 2:
         return total
@@ -86,8 +86,8 @@ def least_voters(votes: Collection[Vote]) -> int:
     return total - min(both, first.needed, second.needed)
 
 
-def _tally(vote: Vote, out: Collection[str], decisions: Collection[str]) -> Tally:
-    counting = tuple(node_id for node_id in vote.node_ids if node_id not in out)
+def _tally(vote: Vote, excluded: Collection[str], decisions: Collection[str]) -> Tally:
+    counting = tuple(node_id for node_id in vote.node_ids if node_id not in excluded)
     return Tally(vote, counting, tuple(node_id for node_id in counting if node_id in decisions))
 
 
@@ -95,13 +95,15 @@ def _need_passkey(request: TssRequest) -> Collection[str]:
     try:
         return need_passkey(request.manifest, request.source_manifest)
     except (CanonicalError, WireError):
-        return set()  # documents that somebody spoilt: no vote of this request counts anywhere
+        return set()  # The documents are corrupt, so no vote on this request counts anyway.
 
 
 def _own(request: TssRequest, vote: Vote) -> set[str]:
-    """The requester's own nodes among source holders (R14); a robot owns none."""
+    """Return the requester's own nodes among the source holders (R14). A service account owns no nodes."""
     if vote.side != SOURCE or request.requester_member_id is None:
         return set()
     return {
-        node_id for node_id, each in voters_of(request).items() if each.source and not each.counts_as_source
+        node_id
+        for node_id, voter in voters_of(request).items()
+        if voter.source and not voter.counts_as_source
     }

@@ -1,4 +1,4 @@
-"""Calling nodes: there is something for them in the database."""
+"""Wake-ups that tell signer nodes that the database has an update for them."""
 
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
@@ -9,7 +9,7 @@ from tss.requests.approvals import voters_of
 
 
 def wake_holders(request: TssRequest) -> None:
-    """Wake everybody that the request is shown to, after the commit."""
+    """Wake the nodes of all holders that vote on the request or are notified of it, after the commit."""
     wake(voters_of(request))
 
 
@@ -18,6 +18,9 @@ def wake_participants(ceremony: Ceremony) -> None:
     wake(ceremony.members.values_list("node", flat=True))
 
 
-def wake(nodes: Iterable[str], letters: Mapping[str, str] = MappingProxyType({})) -> None:
-    """Wake the nodes with these ids after the commit. letters: see tss.nodes.letters."""
-    wakeups.send({node_id: letters.get(node_id, "") for node_id in nodes})
+def wake(nodes: Iterable[str], events: Mapping[str, str] = MappingProxyType({})) -> None:
+    """Wake the nodes with these ids after the commit.
+
+    `events` maps node ids to pushed events (`tss.nodes.letters`). A node without an event is told to sync.
+    """
+    wakeups.send({node_id: events.get(node_id, "") for node_id in nodes})

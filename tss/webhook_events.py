@@ -1,6 +1,7 @@
-"""Events about what a request did beside its own transitions: decisions, share sets, groups.
+"""Webhook events for decisions, share sets and groups. `tss.requests.lifecycle` emits those for requests.
 
-Each belongs in the transaction of its change, before the audit row. Thin: ids, states and public keys.
+Emit each event in the transaction of its change, before the audit event. The payloads contain only ids,
+states and public data.
 """
 
 from tss.models import Approval, Decision, SetStatement, ShareSet, TssRequest
@@ -15,7 +16,7 @@ _DECIDED = {
 
 
 def decided(request: TssRequest, approval: Approval) -> None:
-    """A holder has decided."""
+    """Emit the event for a holder's approval, rejection or withdrawal."""
     outbox.emit(
         organisation_id=str(request.organisation_id),
         type=_DECIDED[Decision(approval.decision)],
@@ -32,17 +33,17 @@ def decided(request: TssRequest, approval: Approval) -> None:
 
 
 def set_activated(share_set: ShareSet) -> None:
-    """A certified set is in use."""
+    """Emit the event for a certified share set that has become active."""
     _set(share_set, "activated")
 
 
 def set_superseded(share_set: ShareSet) -> None:
-    """A set is no longer in use."""
+    """Emit the event for a share set that is no longer active."""
     _set(share_set, "superseded")
 
 
 def set_stated(statement: SetStatement) -> None:
-    """A holder has signed that it erased or abandoned its share."""
+    """Emit the event for a holder's statement that it erased or abandoned its share."""
     request = statement.ceremony.request
     outbox.emit(
         organisation_id=str(request.organisation_id),
@@ -58,7 +59,7 @@ def set_stated(statement: SetStatement) -> None:
 
 
 def group_updated(group: Group) -> None:
-    """A group has other shares, another role, or was superseded."""
+    """Emit the event for a group that has new shares or a new role, or was superseded."""
     group = Group.objects.select_related("vault").get(pk=group.pk)
     outbox.emit(
         organisation_id=str(group.vault.organisation_id),
@@ -78,11 +79,11 @@ def group_updated(group: Group) -> None:
     )
 
 
-def _set(share_set: ShareSet, what: str) -> None:
+def _set(share_set: ShareSet, action: str) -> None:
     group = share_set.group
     outbox.emit(
         organisation_id=str(group.vault.organisation_id),
-        type=f"quorate.share_set.{what}",
+        type=f"quorate.share_set.{action}",
         data={
             "data_type": "ShareSet",
             "vault_id": str(group.vault_id),

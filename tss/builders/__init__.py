@@ -1,4 +1,4 @@
-"""What each type of request is made of: one function a type, from what the caller asks for to a draft."""
+"""Request builders: one function for each request type, which validates a `Wish` and returns a `Draft`."""
 
 from collections.abc import Callable
 

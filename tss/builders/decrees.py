@@ -1,4 +1,7 @@
-"""The requests that run no ceremony: once approved, nodes learn them from later documents (R12, R16)."""
+"""Builders for governance changes: RoleChange and PolicyChange (R12, R16).
+
+These requests run no ceremony. Nodes learn of an approved change from the documents of later requests.
+"""
 
 from tss import freezes
 from tss.builders.draft import Draft
@@ -14,9 +17,10 @@ from wire.intent import CONVERTED, ERASE, RETIRED
 
 
 def role_change(wish: Wish) -> Draft:
-    """Another group becomes Main: t of the old Main and t of the promoted group approve (R16).
+    """Draft the promotion of a Signing group to Main group (R16).
 
-    Where the old Main is lost the caller names a Recovery group in its stead.
+    A threshold of the old Main group and a threshold of the promoted group must approve. If the old Main
+    group is lost, the caller names a Recovery group to approve instead.
     """
     if wish.original_main not in (RETIRED, CONVERTED):
         raise invalid("original_main", f"must be {RETIRED} or {CONVERTED}")
@@ -41,7 +45,7 @@ def role_change(wish: Wish) -> Draft:
 
 
 def policy_change(wish: Wish) -> Draft:
-    """Other rules for the vault, approved under those in force (R12)."""
+    """Draft a change of the vault's policy, which the Main group approves under the current policy (R12)."""
     if wish.policy is None:
         raise missing("policy")
     unknown = sorted(set(wish.policy) - set(policies.RULES))
@@ -76,8 +80,8 @@ def policy_change(wish: Wish) -> Draft:
     )
 
 
-def _main(wish: Wish) -> Group:
-    main = wish.active_main()
+def _main(params: Wish) -> Group:
+    main = params.active_main()
     if main is None:
         raise wrong_state("the vault has no active MainGroup")
     return main

@@ -1,4 +1,4 @@
-"""A request before it has an id: whose shares, which roster, who deals."""
+"""The draft of a request before it has an id: its share sets, its target roster and its source holders."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -12,7 +12,7 @@ from wire.manifest import Manifest
 
 @dataclass(frozen=True)
 class HeldSet:
-    """The share set that a group uses now, and the roster that holds it."""
+    """The share set that a group currently uses, with the manifest of its holders."""
 
     group: Group
     share_set: ShareSet
@@ -23,16 +23,20 @@ class HeldSet:
         return bytes.fromhex(self.share_set.certificate_hash)
 
     def reference(self) -> GroupReference:
-        """How an intent names it as source."""
+        """Return the reference by which an intent names this set as its source."""
         return reference(self.manifest, self.certificate_hash)
 
     def retired(self) -> RetiredSets:
+        """Return the entry by which an intent retires this set."""
         return RetiredSets(str(self.group.id), self.share_set.epoch, self.certificate_hash)
 
 
 @dataclass(frozen=True)
 class Source:
-    """eligible: the holders that may vote and deal, the preferred first (R21)."""
+    """The source share set of a request, and its `eligible` holders, who may vote and deal.
+
+    The holders are listed in order of preference (R21).
+    """
 
     held: HeldSet
     eligible: Sequence[Holder]
@@ -40,7 +44,7 @@ class Source:
 
 @dataclass(frozen=True)
 class Seat:
-    """What people call a holder of the target roster, and whether it routinely signs."""
+    """The display name of a holder in the target roster, and whether the holder signs routinely."""
 
     name: str
     signer: bool
@@ -48,8 +52,12 @@ class Seat:
 
 @dataclass(frozen=True)
 class Draft:
-    """manifest: the target's roster as it would be; held: what the target holds before; seats: by node id;
-    told: names, by node id, of old holders who have no vote (R17); batch: what a Sign signs."""
+    """A validated request from which the intent and the database rows are built.
+
+    `manifest` is the roster that the target group would have, and `held` is the share set that it has now.
+    `seats` describes the target holders by node id. `told` maps node ids to the names of old holders who are
+    notified but have no vote (R17). `batch` holds the messages of a Sign request.
+    """
 
     target: Group
     manifest: Manifest
@@ -67,11 +75,12 @@ class Draft:
     remaining_recovery: bytes = b""
 
     def target_reference(self) -> GroupReference:
-        """How the intent names the target: by the set that it holds before, none when it holds none."""
+        """Return the intent's reference to the target group, which names its current share set, if any."""
         return reference(self.manifest, self.held.certificate_hash if self.held else b"")
 
 
 def reference(manifest: Manifest, certificate_hash: bytes) -> GroupReference:
+    """Return the reference by which an intent names a roster and the certificate of its share set."""
     return GroupReference(
         group_id=manifest.group_id,
         role=manifest.role,

@@ -1,4 +1,4 @@
-"""The request by which the Main group has another group's nodes erase their shares (R16)."""
+"""Builder for Erase, by which the Main group orders another group's nodes to erase their shares (R16)."""
 
 from django.db.models import Q
 
@@ -37,7 +37,7 @@ def erase(wish: Wish) -> Draft:
         expected=expected_keys(held),
         retires=(held.retired(),),
         # An older node cannot read the request. It receives the Erase once it is upgraded.
-        told={each.node_id: each.name for each in members(group) if can_erase(each.node)},
+        told={holder.node_id: holder.name for holder in members(group) if can_erase(holder.node)},
         remaining_recovery=_remaining_recovery(group) if held.manifest.role == "recovery" else b"",
     )
 

@@ -1,4 +1,7 @@
-"""The rosters that a request would make, and what a vault allows of them (R1 is the nodes' to judge)."""
+"""Construction of the roster that a request would create, and the vault's restrictions on rosters.
+
+Rule R1 is not checked here, because the nodes enforce it.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -19,23 +22,26 @@ from wire.manifest import MAX_PARTICIPANTS, Manifest
 
 
 def seats_of(group: Group) -> dict[str, Seat]:
-    """The seats of a group as it is."""
+    """Return the name and signer flag of each current holder of the group, by node id."""
     return {holder.node_id: Seat(holder.name, holder.signer) for holder in members(group)}
 
 
 def first_roster(group: Group) -> Manifest:
-    """The roster of a New group, with the cards of today."""
+    """Return the roster of a New group, with the holders' latest cards."""
     return _with_newest_cards(manifest_of(group.manifest))
 
 
 def next_epoch(held: HeldSet) -> Manifest:
-    """The roster at the next epoch: the cards of today, the role that the group has now (R16)."""
+    """Return the group's roster for the next epoch, with the latest cards and its current role (R16)."""
     role = GroupType(held.group.type).removesuffix("Group").lower()
     return replace(_with_newest_cards(held.manifest), role=role, epoch=held.manifest.epoch + 1)
 
 
 def with_replacements(held: HeldSet) -> tuple[Manifest, dict[str, Seat], tuple[Replacement, ...]]:
-    """The roster at the next epoch with every Changed holder's place given to its replacement."""
+    """Return the next epoch's roster in which every Changed holder is swapped for its replacement.
+
+    The result also has the holder information by node id, and the list of replacements.
+    """
     cards, seats, replaces, roster = [], {}, [], next_epoch(held)
     for holder in members(held.group):
         node_id = holder.node_id
@@ -49,7 +55,11 @@ def with_replacements(held: HeldSet) -> tuple[Manifest, dict[str, Seat], tuple[R
 
 
 def as_named(held: HeldSet, wish: Wish) -> tuple[Manifest, dict[str, Seat], tuple[Replacement, ...]]:
-    """The roster at the next epoch that the caller names, in that order. Raises ServiceError 2003, 2006."""
+    """Return the next epoch's roster with the holders and threshold that a Reshare names, in the given order.
+
+    The result also has the holder information by node id, and the list of replacements. Raises ServiceError
+    2003 or 2006.
+    """
     if not wish.holders:
         raise missing("holders")
     if wish.threshold is None:
@@ -57,28 +67,28 @@ def as_named(held: HeldSet, wish: Wish) -> tuple[Manifest, dict[str, Seat], tupl
     if not 2 <= len(wish.holders) <= MAX_PARTICIPANTS:
         raise invalid("holders", f"must have between 2 and {MAX_PARTICIPANTS} entries")
     check_scheme(len(wish.holders), wish.threshold)
-    before = {holder.node_id: holder for holder in members(held.group)}
-    replaced = {holder.replacement_id: holder for holder in before.values() if holder.replacement_id}
+    current_holders = {holder.node_id: holder for holder in members(held.group)}
+    replaced = {holder.replacement_id: holder for holder in current_holders.values() if holder.replacement_id}
     nodes = Node.objects.in_bulk([choice.tss_node_id for choice in wish.holders])
-    cards, called = [], dict[str, tuple[str, str]]()
+    cards, name_choices = [], dict[str, tuple[str, str]]()
     for position, choice in enumerate(wish.holders):
         field = f"holders[{position}]"
         node = _node(choice, nodes, wish, field)
-        if node.pk in called:
+        if node.pk in name_choices:
             raise invalid(f"{field}.tss_node_id", "is named twice")
-        old = before.get(node.pk)
+        old = current_holders.get(node.pk)
         if old is not None and old.status == HolderStatus.CHANGED:
             raise invalid(f"{field}.tss_node_id", "is being replaced")
         cards.append(HolderCard.from_json(node.holder_card))
-        # A member's place keeps its name.
-        place = old or replaced.get(node.pk)
-        called[node.pk] = choice.name, place.name if place else node.name
-    names = holder_names([*called.values()], "holders")
+        # A holder keeps its name, and a replacement takes over the name of the holder that it replaces.
+        predecessor = old or replaced.get(node.pk)
+        name_choices[node.pk] = choice.name, predecessor.name if predecessor else node.name
+    names = holder_names([*name_choices.values()], "holders")
     seats = {
         node_id: Seat(name, choice.signer)
-        for node_id, name, choice in zip(called, names, wish.holders, strict=True)
+        for node_id, name, choice in zip(name_choices, names, wish.holders, strict=True)
     }
-    if set(seats) == set(before) and wish.threshold == held.manifest.threshold:
+    if set(seats) == set(current_holders) and wish.threshold == held.manifest.threshold:
         raise invalid("holders", "neither members nor threshold would change: ask for a Refresh")
     manifest = replace(next_epoch(held), threshold=wish.threshold, holders=tuple(cards))
     replaces = tuple(Replacement(holder.node_id, new) for new, holder in replaced.items() if new in seats)
@@ -86,7 +96,7 @@ def as_named(held: HeldSet, wish: Wish) -> tuple[Manifest, dict[str, Seat], tupl
 
 
 def check_service(manifest: Manifest, wish: Wish) -> None:
-    """Raises ServiceError 2025 for a service holder that the organisation does not use."""
+    """Raise ServiceError 2025 if the roster has a service signer and the organisation has not enabled it."""
     if wish.vault.organisation.service_signer_enabled:
         return
     if Node.objects.filter(pk__in=manifest.node_ids, kind=NodeKind.SERVICE).exists():
@@ -96,9 +106,9 @@ def check_service(manifest: Manifest, wish: Wish) -> None:
 
 
 def check_shared(manifest: Manifest, leaving: Sequence[Group], wish: Wish) -> None:
-    """Where the vault's policy wants it, no node holds shares in two groups (R29).
+    """Raise ServiceError 2006 if a node would hold shares in two groups and the policy forbids that (R29).
 
-    leaving: groups whose shares the request retires. Raises ServiceError 2006.
+    Groups in `leaving` are ignored, because the request retires their shares.
     """
     if wish.vault_policy.shared_nodes:
         return
@@ -116,7 +126,7 @@ def check_shared(manifest: Manifest, leaving: Sequence[Group], wish: Wish) -> No
 
 
 def _with_newest_cards(manifest: Manifest) -> Manifest:
-    """R7: a card that changed since the group was made comes into its next roster."""
+    """Return the manifest with each holder card replaced by its latest version (R7)."""
     nodes = Node.objects.in_bulk(manifest.node_ids)
     return replace(
         manifest,
@@ -129,10 +139,10 @@ def _with_newest_cards(manifest: Manifest) -> Manifest:
     )
 
 
-def _node(choice: HolderChoice, nodes: Mapping[str, Node], wish: Wish, field: str) -> Node:
+def _node(choice: HolderChoice, nodes: Mapping[str, Node], params: Wish, field: str) -> Node:
     if not choice.tss_node_id:
         raise missing(f"{field}.tss_node_id")
     node = nodes.get(choice.tss_node_id)
-    if node is None or not usable(node, wish.vault):
+    if node is None or not usable(node, params.vault):
         raise invalid(f"{field}.tss_node_id", "no such node")
     return node

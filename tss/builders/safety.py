@@ -1,4 +1,4 @@
-"""How much stands between a vault's key and its misuse (R29)."""
+"""Safety checks on a new roster: the operators needed to use the key, quorum overlap and approvers (R29)."""
 
 import uuid
 from collections import Counter
@@ -21,10 +21,10 @@ _SERVICE = "service"
 
 
 def _not_erased(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
-    """The rosters of the vault's sets, and how many members have erased their shares."""
+    """Select the manifest of each share set of the vault, and how many holders have erased it."""
     erased = Count("ceremony__statements", filter=Q(ceremony__statements__state=ERASED))
     sets = ShareSet.objects.filter(group__vault=vault).annotate(erased=erased)
-    # Mostly all have, and then nobody reads the rosters of years.
+    # Most old sets are fully erased. Skipping them avoids loading years of manifests.
     return sets.filter(erased__lt=F("ceremony__participants")).values_list("manifest", "erased")
 
 
@@ -37,40 +37,42 @@ def query(vault_id: uuid.UUID) -> BoundQuery:
 
 
 def operators_needed(vault: Vault, manifest: Manifest, known: Mapping[str, Node]) -> int:
-    """How few operators could use the key once the new set is there: the least over all sets still of use.
+    """Return the smallest number of operators that could use the key once the new share set exists.
 
-    A set that was superseded or whose group was deleted is of use until n - t + 1 members have erased their
-    shares (R28). known: nodes by id, as far as the caller has them.
+    The minimum is taken over all usable share sets. A set that was superseded, or whose group was deleted,
+    stays usable until n - t + 1 holders have erased their shares (R28). `known` has the nodes that the caller
+    has already loaded, by id.
     """
     rosters = [
         roster
-        for text, gone in query(vault.pk)()
-        if (roster := manifest_of(text)).participants - gone >= roster.threshold
+        for text, erased in query(vault.pk)()
+        if (roster := manifest_of(text)).participants - erased >= roster.threshold
     ]
     rosters.append(manifest)
     node_ids = {node_id for roster in rosters for node_id in roster.node_ids}
-    operators = {each.pk: _operator(each) for each in nodes_of(node_ids, known).values()}
+    operators = {node.pk: _operator(node) for node in nodes_of(node_ids, known).values()}
     return min(_fewest([operators[node_id] for node_id in r.node_ids], r.threshold) for r in rosters)
 
 
 def check_overlap(manifest: Manifest, wish: Wish) -> None:
-    """As when the group was made: holders and Main may be others by now.
+    """Raise ServiceError 2006 if the roster overlaps too much with the Main group, unless that is accepted.
 
-    Raises ServiceError 2006 unless the caller accepts that.
+    The check made at the group's creation is repeated, because the holders or the Main group may have
+    changed.
     """
     main = wish.active_main()
     if main is None or wish.accept_overlap:
         return
-    if wrong := overlap(manifest, manifest_of(main.manifest)):
+    if problem := overlap(manifest, manifest_of(main.manifest)):
         raise invalid(
-            wish.names.target, f"{wrong}. Choose other holders for it, or send accept_overlap: true"
+            wish.names.target, f"{problem}. Choose other holders for it, or send accept_overlap: true"
         )
 
 
 def check_can_decide(manifest: Manifest, wish: Wish) -> None:
-    """A Main or Recovery group of fewer holders than the policy wants to approve could never decide (R12).
+    """Raise ServiceError 2006 if the roster has fewer holders than the policy requires approvals.
 
-    Raises ServiceError 2006.
+    Such a Main or Recovery group could never approve a request (R12).
     """
     if wish.vault_policy.required_approvals > manifest.participants:
         raise invalid(
@@ -81,21 +83,24 @@ def check_can_decide(manifest: Manifest, wish: Wish) -> None:
 
 
 def nodes_of(node_ids: Collection[str], known: Mapping[str, Node]) -> dict[str, Node]:
-    """The nodes with these ids; asks for those that are not known."""
-    found = {node_id: known[node_id] for node_id in node_ids if node_id in known}
-    lacking = [node_id for node_id in node_ids if node_id not in known]
-    return found | (Node.objects.in_bulk(lacking) if lacking else {})
+    """Return the nodes with these ids, querying only those that are missing from `known`."""
+    cached = {node_id: known[node_id] for node_id in node_ids if node_id in known}
+    missing_ids = [node_id for node_id in node_ids if node_id not in known]
+    return cached | (Node.objects.in_bulk(missing_ids) if missing_ids else {})
 
 
 def _operator(node: Node) -> str:
-    """Who operates it: its owner; all service signers count as one (R1); else the node by itself."""
+    """Return an id for the node's operator: its owner, or the node itself if it has no owner.
+
+    All service signers count as one operator (R1).
+    """
     if node.kind == NodeKind.SERVICE:
         return _SERVICE
     return node.pk if node.owner_id is None else str(node.owner_id)
 
 
 def _fewest(operators: Sequence[str], threshold: int) -> int:
-    """How few of the operators, one entry a share, hold `threshold` shares together."""
+    """Return the fewest operators that together hold `threshold` shares. Pass one operator per share."""
     shares = 0
     for number, (_, held) in enumerate(Counter(operators).most_common(), start=1):
         shares += held

@@ -1,4 +1,4 @@
-"""The requests that make shares: of a new key, or of a key that exists (R6, R21, R26, R29)."""
+"""Builders for the requests that create shares of a new or an existing key (R6, R21, R26, R29)."""
 
 from tss.builders.draft import Draft, HeldSet
 from tss.builders.rosters import (
@@ -19,7 +19,7 @@ from wire.intent import Replacement
 
 
 def key_gen(wish: Wish) -> Draft:
-    """A new key for a New MainGroup; every holder approves, nobody else has a part in it."""
+    """Draft the generation of a new key for a New Main group. All its holders must approve."""
     if wish.source_group_id or wish.source_node_ids is not None:
         raise invalid(wish.names.source_object, "KeyGen makes a new key and has no source group")
     group = wish.target()
@@ -39,7 +39,7 @@ def key_gen(wish: Wish) -> Draft:
 
 
 def key_gen_from_key_group(wish: Wish) -> Draft:
-    """Shares of the Main group's key for a New Signing or Recovery group."""
+    """Draft a request that gives a New Signing or Recovery group shares of the Main group's key."""
     source = _other_source(wish, GroupType.MAIN)
     group = wish.target()
     if group.type == GroupType.MAIN:
@@ -63,18 +63,21 @@ def key_gen_from_key_group(wish: Wish) -> Draft:
 
 
 def recovery(wish: Wish) -> Draft:
-    """A Recovery group brings back the Main group: with its lost holders replaced, or as another group."""
-    group_of_source = _other_source(wish, GroupType.RECOVERY)
+    """Draft a request by which a Recovery group restores the Main group.
+
+    The target is either the current Main group with its lost holders replaced, or a New Main group.
+    """
+    source_group = _other_source(wish, GroupType.RECOVERY)
     group, main, field = wish.target(), wish.active_main(), wish.names.target
     if group.type != GroupType.MAIN:
         raise invalid(field, "a Recovery is for a MainGroup")
-    held = held_by(group_of_source, wish.names.source)
-    before = held_by(group, field) if group == main else None
+    held = held_by(source_group, wish.names.source)
+    current_set = held_by(group, field) if group == main else None
     replaces: tuple[Replacement, ...] = ()
-    if before is None:
+    if current_set is None:
         manifest, seats = first_roster(group), seats_of(group)
     else:
-        manifest, seats, replaces = with_replacements(before)
+        manifest, seats, replaces = with_replacements(current_set)
         if not replaces:
             raise wrong_state(
                 "no holder of the group is being replaced: say first which node replaces which", field
@@ -86,18 +89,18 @@ def recovery(wish: Wish) -> Draft:
         target=group,
         manifest=manifest,
         seats=seats,
-        held=before,
+        held=current_set,
         source=chosen(held, wish),
         expected=expected_keys(held),
         replaces=replaces,
         retires=(held_by(main, field).retired(),) if main else (),
-        # R17: whoever holds the Main group hears of it, the lost holder too.
+        # R17: all holders of the Main group are notified, including the lost holder.
         told={holder.node_id: holder.name for holder in members(main)} if main else {},
     )
 
 
 def refresh(wish: Wish) -> Draft:
-    """New shares for the same holders at the same threshold; every one of them approves (test 37)."""
+    """Draft a key share refresh with the same holders and threshold. Every holder must approve (test 37)."""
     if wish.holders or wish.threshold is not None:
         raise invalid("threshold", "a Refresh changes neither holders nor threshold: ask for a Reshare")
     if wish.source_node_ids is not None:
@@ -122,7 +125,7 @@ def refresh(wish: Wish) -> Draft:
 
 
 def reshare(wish: Wish) -> Draft:
-    """Another roster or threshold for a group that has shares."""
+    """Draft a change of the holders or the threshold of a group that has shares."""
     held = _own_set(wish)
     manifest, seats, replaces = as_named(held, wish)
     if held.group.type == GroupType.RECOVERY:
@@ -143,21 +146,22 @@ def reshare(wish: Wish) -> Draft:
     )
 
 
-def _other_source(wish: Wish, type: GroupType) -> Group:
-    if not wish.source_group_id:
-        raise missing(wish.names.source_object)
-    source = wish.source()
-    field = wish.names.source
-    if source.pk == wish.target().pk:
+def _other_source(params: Wish, type: GroupType) -> Group:
+    """Return the source group, which must have the given type and must differ from the target group."""
+    if not params.source_group_id:
+        raise missing(params.names.source_object)
+    source = params.source()
+    field = params.names.source
+    if source.pk == params.target().pk:
         raise invalid(field, "must be another group than the target")
     if source.type != type:
-        raise invalid(field, f"a {wish.type} takes its shares from a {type}")
+        raise invalid(field, f"a {params.type} takes its shares from a {type}")
     return source
 
 
-def _own_set(wish: Wish) -> HeldSet:
-    """What the target itself holds, for a request whose source it is as well."""
-    group = wish.target()
-    if wish.source_group_id and wish.source().pk != group.pk:
-        raise invalid(wish.names.source, f"the source of a {wish.type} is its target")
-    return held_by(group, wish.names.target)
+def _own_set(params: Wish) -> HeldSet:
+    """Return the target group's active share set, for a request whose source is the target group itself."""
+    group = params.target()
+    if params.source_group_id and params.source().pk != group.pk:
+        raise invalid(params.names.source, f"the source of a {params.type} is its target")
+    return held_by(group, params.names.target)

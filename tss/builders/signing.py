@@ -1,4 +1,4 @@
-"""The request that signs with the shares that a group holds, and makes none (R8, R18, R27)."""
+"""Builder for Sign, which uses a group's existing shares and creates none (R8, R18, R27)."""
 
 import uuid
 
@@ -25,7 +25,7 @@ _SIGNING = CompiledQuery(
         type__in=(GroupType.SIGNING, GroupType.MAIN),
     )
 )
-# Vault -> the group that was asked to sign last. Only a guess, which saves a message.
+# This cache maps a vault to the group of its last Sign request. It is only a guess, which saves a round trip.
 _likely: dict[uuid.UUID, uuid.UUID] = {}
 _MAX_LIKELY = 4096
 
@@ -37,7 +37,7 @@ def first_queries(vault_id: uuid.UUID) -> tuple[BoundQuery, ...]:
 
 
 def sign(wish: Wish) -> Draft:
-    """t holders of a Signing group sign, or of the Main group where the vault has no Signing group."""
+    """Draft a Sign request for a Signing group, or for the Main group if the vault has no Signing group."""
     if wish.batch is None:
         raise missing("sign")
     if wish.source_group_id:
@@ -50,25 +50,25 @@ def sign(wish: Wish) -> Draft:
         return _draft(wish, wish.batch, group)
 
 
-def _draft(wish: Wish, asked: Batch, group: Group) -> Draft:
-    held = held_by(group, wish.names.target)
+def _draft(params: Wish, requested_batch: Batch, group: Group) -> Draft:
+    held = held_by(group, params.names.target)
     expected = expected_keys(held)
     with as_api_errors():
-        batch = resolved(asked, expected)
+        batch = resolved(requested_batch, expected)
     _check_items(held, batch)
     return Draft(
         target=group,
         manifest=held.manifest,
         seats=seats_of(group),
         held=held,
-        source=chosen(held, wish, read(batch, root_of(expected, batch))),
+        source=chosen(held, params, read(batch, root_of(expected, batch))),
         expected=expected,
         batch=batch,
     )
 
 
 def _check_items(held: HeldSet, batch: Batch) -> None:
-    """What no holder could sign is refused before anybody is asked. Raises ServiceError 2006."""
+    """Raise ServiceError 2006 for an item that no holder could sign, before holders are asked to approve."""
     statement = certificate_in(bytes(held.share_set.certificate)).statement
     for position, item in enumerate(items_of(batch)):
         try:
@@ -77,18 +77,20 @@ def _check_items(held: HeldSet, batch: Batch) -> None:
             raise invalid(f"sign.items[{position}].{error.field}", error.detail) from None
 
 
-def _group(wish: Wish) -> Group:
-    """The group that the caller names, or the only one that can sign."""
-    groups: list[Group] = _SIGNING(vault=wish.vault.pk)
-    able = [group for group in groups if group.type == GroupType.SIGNING] or groups
-    if wish.target_group_id:
-        group = wish.target()
-        if group not in able:
-            words = "a SigningGroup with shares signs, or the MainGroup where the vault has none"
-            raise wrong_state(words, wish.names.target)
+def _group(params: Wish) -> Group:
+    """Return the group that the caller named, or else the only group that can sign."""
+    groups: list[Group] = _SIGNING(vault=params.vault.pk)
+    candidates = [group for group in groups if group.type == GroupType.SIGNING] or groups
+    if params.target_group_id:
+        group = params.target()
+        if group not in candidates:
+            message = "a SigningGroup with shares signs, or the MainGroup where the vault has none"
+            raise wrong_state(message, params.names.target)
         return group
-    if not able:
+    if not candidates:
         raise wrong_state("the vault has no key to sign with yet")
-    if len(able) > 1:
-        raise invalid(wish.names.target, "the vault has several SigningGroups: name the one that is to sign")
-    return able[0]
+    if len(candidates) > 1:
+        raise invalid(
+            params.names.target, "the vault has several SigningGroups: name the one that is to sign"
+        )
+    return candidates[0]

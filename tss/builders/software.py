@@ -1,7 +1,8 @@
-"""What the holders' nodes know.
+"""Version compatibility of signer nodes: which software version each protocol and feature requires.
 
-A node refuses an intent, policy, card or manifest that holds something newer than itself, before it reads
-`min_software`. So whatever is put into one stands in SINCE, and `Asked` says whether it may.
+A node refuses an intent, policy, card or manifest that contains an unknown feature, even before it reads
+`min_software`. Every feature of these documents is therefore listed in `SINCE`, and `Asked` checks whether
+the voters' nodes support it.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -32,11 +33,13 @@ from wire.session import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
 from wire.software import version_of
 
 _RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
-# A transaction for which the spending tiers require other approvals than older nodes count.
+# This feature stands for a transaction whose spending tier requires a different number of approvals than
+# older nodes count.
 _DECODING = "policy.spending.decoding"
 _ERASE = f"policy.{ERASE}"
 
-# The first version whose nodes know it: a protocol, or a member as in `policy.limits`. "": leave it out.
+# The first node version that supports each feature. A key is a protocol, or the path of a document field such
+# as `policy.limits`. The empty key stands for no particular feature.
 SINCE = {
     "": "0.1.0",
     KEYGEN_PROTOCOL: "0.1.0",
@@ -57,7 +60,7 @@ SINCE = {
     _ERASE: "0.3.0",
 }
 
-# What holders can do about it beside an upgrade.
+# These texts tell holders what they can do instead of upgrading, or why they must upgrade.
 _WHY = {
     _RS256: "; or take the passkey of the kind RS256 off its holder's card",
     "policy.book": "; or leave `book` out of the vault's policy",
@@ -71,36 +74,37 @@ _IN_POLICIES = {"policy.book": "book", "policy.spending": "spending"}
 def newer_in(
     batch: Batch | None, manifests: Iterable[Manifest | None], policies: Iterable[VaultPolicy | None]
 ) -> str:
-    """The newest member of SINCE that nodes must know to read these documents, "" for none."""
+    """Return the newest feature in `SINCE` that nodes need to parse these documents, or "" for none."""
     cards = (card for each in manifests if each for card in each.holders)
-    found = [_RS256 for card in cards for each in card.credentials if each.algorithm == RS256]
+    features = [_RS256 for card in cards for each in card.credentials if each.algorithm == RS256]
     if batch is not None and batch.payloads:
-        found.append(_PAYLOADS)
+        features.append(_PAYLOADS)
     for policy in filter(None, policies):
-        found += [member for member, name in _IN_POLICIES.items() if getattr(policy, name)]
-        found += [_ERASE] if ERASE in policy.creators else []
-    return max(found, key=lambda member: version_of(SINCE[member]), default="")
+        features += [member for member, name in _IN_POLICIES.items() if getattr(policy, name)]
+        features += [_ERASE] if ERASE in policy.creators else []
+    return max(features, key=lambda member: version_of(SINCE[member]), default="")
 
 
 def decoding_for(
     policy: VaultPolicy, signed: Sequence[Reading], threshold: int, nodes: Iterable[Node]
 ) -> str:
-    """Return the member of SINCE that keeps older decoders out of a Sign request, or "".
+    """Return the feature in `SINCE` that keeps nodes with older decoders out of a Sign request, or "".
 
     Nodes that would demand too few approvals are always kept out. Nodes that would demand too many take part
-    as long as a holder runs one, and the request then collects their number (wire.electorate).
+    as long as a holder runs such a node, and the request then collects their higher number
+    (`wire.electorate`).
     """
     current, legacy = tier_approvals(policy, signed)
-    # A tier that asks for no more than every request needs changes nothing.
+    # A tier has no effect if it requires no more approvals than every request needs.
     current, legacy = (max(each, threshold, policy.required_approvals) for each in (current, legacy))
     upgraded = all(version_of(each.software) >= version_of(DECODING_SINCE) for each in nodes)
     return _DECODING if current > legacy or (current < legacy and upgraded) else ""
 
 
 def can_read(node: Node, card: Mapping[str, Any]) -> bool:
-    """Whether the node's software knows all that the holder card of another says."""
-    newer = any(each["algorithm"] == RS256 for each in card["card"]["credentials"])
-    return not newer or version_of(node.software) >= version_of(SINCE[_RS256])
+    """Return whether the node's software can parse another node's holder card."""
+    uses_rs256 = any(credential["algorithm"] == RS256 for credential in card["card"]["credentials"])
+    return not uses_rs256 or version_of(node.software) >= version_of(SINCE[_RS256])
 
 
 def can_erase(node: Node) -> bool:
@@ -116,9 +120,9 @@ def check_all_know_erase(vault: Vault) -> None:
     """
     holders = Holder.objects.filter(group__vault=vault, group__retired_at=None, status=HolderStatus.VALID)
     old = {
-        f"{each.name} ({each.node.software or 'unknown'})"
-        for each in holders.select_related("node")
-        if not can_erase(each.node)
+        f"{holder.name} ({holder.node.software or 'unknown'})"
+        for holder in holders.select_related("node")
+        if not can_erase(holder.node)
     }
     if old:
         raise wrong_state(
@@ -129,27 +133,28 @@ def check_all_know_erase(vault: Vault) -> None:
 
 @dataclass(frozen=True)
 class Asked:
-    """Who votes on a request. nodes, names: by node id."""
+    """The votes that a request needs, with the voters' nodes and display names by node id."""
 
     votes: tuple[Vote, ...]
     nodes: Mapping[str, Node]
     names: Mapping[str, str]
 
     def newest(self, values: Iterable[str], held: str = "") -> tuple[str, str]:
-        """Of values that do the same job, the newest first: the one to take, and the version that it needs.
+        """Choose one of several equivalent protocols, and return it with the node version that it requires.
 
-        That is the one that leaves out the fewest nodes as too old, as long as the others win every vote.
-        held: what the request has in any case. Raises ServiceError 2029 that names them where they do not.
+        `values` lists the protocols, newest first. The chosen protocol excludes the fewest nodes as too old,
+        and the remaining nodes must be able to win every vote. `held` is a feature that the request uses in
+        any case. Raises ServiceError 2029, naming the outdated nodes, if no protocol is possible.
         """
-        least = max(settings.QUORATE["MIN_SOFTWARE"], SINCE[held], key=version_of)
-        choices = [(value, max(least, SINCE[value], key=version_of)) for value in values]
+        base_version = max(settings.QUORATE["MIN_SOFTWARE"], SINCE[held], key=version_of)
+        choices = [(value, max(base_version, SINCE[value], key=version_of)) for value in values]
         possible = [(value, needed) for value, needed in choices if self._won_without(self._older(needed))]
         if not possible:
             raise self._too_old(choices[-1][1], _WHY.get(held, ""))
         return min(possible, key=lambda choice: len(self._older(choice[1])))
 
     def _older(self, version: str) -> set[str]:
-        """The voters whose nodes are older than that, by what they reported last."""
+        """Return the ids of the voters whose nodes last reported a version older than `version`."""
         return {
             node_id
             for node_id in voters(self.votes)

@@ -1,4 +1,4 @@
-"""Share sets that exist already: what a group holds, and who of it may vote and deal (R21)."""
+"""The source of a request: a group's active share set, and the holders that may vote and deal (R21)."""
 
 import uuid
 from collections.abc import Sequence
@@ -29,7 +29,7 @@ def queries(group_id: uuid.UUID) -> tuple[BoundQuery, BoundQuery]:
 
 
 def held_by(group: Group, field: str) -> HeldSet:
-    """The active set of a Valid group. Raises ServiceError 2029 that names `field`."""
+    """Return the active share set of a Valid group. Raises ServiceError 2029 for `field` if there is none."""
     share_set = next(iter(_ACTIVE(group=group.pk)), None)
     if group.status != GroupStatus.VALID or share_set is None:
         raise wrong_state(f"the group is {group.status} and has no shares to go by", field)
@@ -37,27 +37,28 @@ def held_by(group: Group, field: str) -> HeldSet:
 
 
 def expected_keys(held: HeldSet) -> tuple[ExpectedKey, ...]:
-    """The root keys and chain codes that the set certifies, which must stay."""
+    """Return the root keys and chain codes in the set's certificate, which a request must preserve."""
     statement = certificate_in(bytes(held.share_set.certificate)).statement
-    return tuple(ExpectedKey(each.curve, each.root_key, each.chain_code) for each in statement.curves)
+    return tuple(ExpectedKey(key.curve, key.root_key, key.chain_code) for key in statement.curves)
 
 
 def members(group: Group) -> list[Holder]:
-    """The group's holders by index, with their nodes."""
+    """Return the group's holders in index order, with their nodes loaded."""
     return _MEMBERS(group=group.pk)
 
 
 def everyone(held: HeldSet) -> Source:
-    """All members in order of preference: the service's holder, then who routinely signs, then by index."""
+    """Return all holders in order of preference: the service signer, then routine signers, then by index."""
     order = members(held.group)
     order.sort(key=lambda h: (h.node.kind != NodeKind.SERVICE, not h.signer, h.index))
     return Source(held, order)
 
 
 def electors(held: HeldSet, wish: Wish) -> Source:
-    """All members, for a vote among them.
+    """Return all holders of the set as the source, for a request on which every holder may vote.
 
-    Raises ServiceError 2006 where the caller names some, 2025 or 2029 where it could never be won.
+    Raises ServiceError 2006 if the caller named source holders, and 2025 or 2029 if the vote could never be
+    won.
     """
     if wish.source_node_ids is not None:
         raise invalid(wish.names.source_nodes, f"every holder may vote on a {wish.type}")
@@ -67,10 +68,11 @@ def electors(held: HeldSet, wish: Wish) -> Source:
 
 
 def chosen(held: HeldSet, wish: Wish, signed: Sequence[Reading] = ()) -> Source:
-    """The holders that the caller named; else those online, or all where too few are. Nobody who is being
-    replaced. signed: by a Sign.
+    """Return the source holders: those that the caller named, else those online, or all if too few are
+    online.
 
-    Raises ServiceError 2006 naming the entry at fault, and as `electors`.
+    Holders that are being replaced are never chosen. `signed` has the decoded payloads of a Sign request.
+    Raises ServiceError 2006 for an invalid entry, and 2025 or 2029 if the vote could never be won.
     """
     if wish.source_node_ids is not None:
         named = Source(held, _named(held, wish, wish.source_node_ids))
@@ -78,12 +80,16 @@ def chosen(held: HeldSet, wish: Wish, signed: Sequence[Reading] = ()) -> Source:
         return named
     source = _able(everyone(held))
     _check_enough(source, wish, signed)
-    awake = [holder for holder in source.eligible if online(holder.node)]
-    return Source(held, awake) if len(_counting(awake, wish)) >= _needed(held, wish, signed) else source
+    online_holders = [holder for holder in source.eligible if online(holder.node)]
+    return (
+        Source(held, online_holders)
+        if len(_counting(online_holders, wish)) >= _needed(held, wish, signed)
+        else source
+    )
 
 
 def needed_decoding(held: HeldSet, wish: Wish, signed: Sequence[Reading]) -> str:
-    """Return the member of SINCE that the decoding of a Sign request needs on this group's nodes, or ""."""
+    """Return the feature in `SINCE` that decoding a Sign request requires of this group's nodes, or ""."""
     if not signed or not wish.vault_policy.spending:
         return ""
     nodes = (holder.node for holder in members(held.group))
@@ -91,7 +97,7 @@ def needed_decoding(held: HeldSet, wish: Wish, signed: Sequence[Reading]) -> str
 
 
 def own(node: Node, actor: Actor) -> bool:
-    """Whether the node belongs to the member who asks (R14)."""
+    """Return whether the node belongs to the member who makes the request (R14)."""
     return actor.member is not None and node.owner_id == actor.member.pk
 
 
@@ -100,8 +106,11 @@ def _able(source: Source) -> Source:
     return Source(source.held, valid)
 
 
-def _named(held: HeldSet, wish: Wish, node_ids: Sequence[str]) -> list[Holder]:
-    field, threshold = wish.names.source_nodes, held.manifest.threshold
+def _named(held: HeldSet, params: Wish, node_ids: Sequence[str]) -> list[Holder]:
+    """Return the holders with these node ids. Raises ServiceError 2006 unless they are exactly t valid
+    holders.
+    """
+    field, threshold = params.names.source_nodes, held.manifest.threshold
     by_id = {holder.node_id: holder for holder in members(held.group)}
     for position, node_id in enumerate(node_ids):
         holder = by_id.get(node_id)
@@ -116,27 +125,32 @@ def _named(held: HeldSet, wish: Wish, node_ids: Sequence[str]) -> list[Holder]:
     return [by_id[node_id] for node_id in node_ids]
 
 
-def _needed(held: HeldSet, wish: Wish, signed: Sequence[Reading]) -> int:
+def _needed(held: HeldSet, params: Wish, signed: Sequence[Reading]) -> int:
     roster = held.manifest
-    software = SINCE[needed_decoding(held, wish, signed)]
-    return of_source(wish.type, roster.threshold, roster.participants, wish.vault_policy, signed, software)
+    software = SINCE[needed_decoding(held, params, signed)]
+    return of_source(
+        params.type, roster.threshold, roster.participants, params.vault_policy, signed, software
+    )
 
 
-def _counting(holders: Sequence[Holder], wish: Wish) -> list[Holder]:
-    return [holder for holder in holders if not own(holder.node, wish.actor)]
+def _counting(holders: Sequence[Holder], params: Wish) -> list[Holder]:
+    return [holder for holder in holders if not own(holder.node, params.actor)]
 
 
-def _check_enough(source: Source, wish: Wish, signed: Sequence[Reading] = ()) -> None:
-    needed, able = _needed(source.held, wish, signed), len(source.eligible)
-    words = f"{needed} source holders must approve"
-    if able < needed and wish.source_node_ids is not None:
-        raise invalid(wish.names.source_nodes, f"{words} by the vault's policy, and only {able} are named")
-    if able < needed:
-        raise wrong_state(f"{words}, and the group has only {able} that could", wish.names.source)
-    others = len(_counting(source.eligible, wish))
+def _check_enough(source: Source, params: Wish, signed: Sequence[Reading] = ()) -> None:
+    """Raise ServiceError if too few holders could approve, not counting the requester's own nodes."""
+    needed, available = _needed(source.held, params, signed), len(source.eligible)
+    message = f"{needed} source holders must approve"
+    if available < needed and params.source_node_ids is not None:
+        raise invalid(
+            params.names.source_nodes, f"{message} by the vault's policy, and only {available} are named"
+        )
+    if available < needed:
+        raise wrong_state(f"{message}, and the group has only {available} that could", params.names.source)
+    others = len(_counting(source.eligible, params))
     if others < needed:
         raise ServiceError(
             ErrorCode.FORBIDDEN,
-            f"{words}, the requester's own nodes not counted (R14): only {others} others could",
-            wish.names.source_nodes,
+            f"{message}, the requester's own nodes not counted (R14): only {others} others could",
+            params.names.source_nodes,
         )

@@ -1,4 +1,4 @@
-"""The requests by which whole private keys come in and go out (R8, R11, R19)."""
+"""Builders for the import and export of whole private keys (R8, R11, R19)."""
 
 from tss.builders.draft import Draft
 from tss.builders.rosters import seats_of
@@ -10,7 +10,7 @@ from vaults.models import Node, NodeKind
 
 
 def import_key(wish: Wish) -> Draft:
-    """A private key that a holder of the New MainGroup brings becomes the vault's; every holder approves."""
+    """Draft the import of private keys by one holder of a New Main group. Every holder must approve."""
     if wish.brought is None:
         raise missing("import")
     draft = key_gen(wish)
@@ -21,7 +21,7 @@ def import_key(wish: Wish) -> Draft:
 
 
 def export(wish: Wish) -> Draft:
-    """The Main group's holders give the private keys to one recipient; all of them may vote."""
+    """Draft the export of the private keys to one recipient. All holders of the Main group may vote."""
     if wish.recipient is None:
         raise missing("export")
     if not wish.recipient.verify(str(wish.vault.id)):
@@ -44,6 +44,6 @@ def export(wish: Wish) -> Draft:
 
 
 def _refuse_service(node_id: str, field: str) -> None:
-    # R1: every node would refuse it; who asks learns that before anybody is asked.
+    # R1: every node would refuse this. Checking here tells the requester before any holder is asked.
     if Node.objects.filter(tss_node_id=node_id, kind=NodeKind.SERVICE).exists():
         raise invalid(field, "is a node of the service, which must never hold a whole private key")

@@ -1,4 +1,4 @@
-"""What a caller asks for, with the names that its API gives to the fields at fault."""
+"""The parameters of a new request, and the field names that each API uses for them in errors."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -21,7 +21,7 @@ from wire.transfer import Importer, Recipient
 
 @dataclass(frozen=True)
 class FieldNames:
-    """How errors name what was given."""
+    """The names that an API gives to the fields of a new request, for use in error responses."""
 
     target: str
     source_object: str
@@ -44,7 +44,7 @@ NATIVE = FieldNames(
 
 
 class Brought(NamedTuple):
-    """Of an Import: who brings the private keys, and the public ones that they belong to."""
+    """The node that imports private keys, and the public keys that belong to them."""
 
     importer: Importer
     keys: tuple[ExpectedKey, ...]
@@ -52,13 +52,18 @@ class Brought(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Wish:
-    """A request as it is asked for; what each type takes and needs: docs/api.md.
+    """The parameters of a new request. docs/api.md lists which of them each request type takes.
 
-    source_node_ids: None leaves the choice of source holders to us; holders, threshold: of a Reshare; policy:
-    what a PolicyChange would change; original_main: of a RoleChange; batch: what a Sign signs, without items
-    where payloads say them, and without scheme where these are PSBTs; recipient: of an Export; brought: by an
-    Import; replaces: whose payments a Sign takes the place of; signed_call: the API request that asks for it,
-    if its body has an external_id (R35).
+    * `source_node_ids`: the source holders; None lets the coordinator choose.
+    * `holders`, `threshold`: the new roster of a Reshare.
+    * `policy`: the rules that a PolicyChange changes.
+    * `original_main`: what a RoleChange does with the old Main group.
+    * `batch`: the messages of a Sign. It has no items if payloads determine them, and no scheme if the
+      payloads are PSBTs.
+    * `recipient`: the recipient of an Export.
+    * `brought`: the importing node and the public keys of an Import.
+    * `replaces`: the Sign request whose payments this Sign speeds up or cancels.
+    * `signed_call`: the API client's signed HTTP request, if its body has an `external_id` (R35).
     """
 
     actor: Actor
@@ -83,24 +88,24 @@ class Wish:
 
     @property
     def vault_policy(self) -> VaultPolicy:
-        """The policy that governs the request."""
+        """Return the vault's current policy, which governs the request."""
         return policy_of(self.vault.policy)
 
     def target(self, *, retired_too: bool = False) -> Group:
-        """The group that it is for. Raises ServiceError 2003, 2006, 2028."""
+        """Load the target group. Raises ServiceError 2003, 2006 or 2028."""
         return self._group(self.target_group_id, self.names.target, "target", retired_too=retired_too)
 
     def source(self) -> Group:
-        """The group whose holders deal and decide. Raises ServiceError 2003, 2006, 2028."""
+        """Load the source group, whose holders deal and vote. Raises ServiceError 2003, 2006 or 2028."""
         return self._group(self.source_group_id, self.names.source, "source")
 
     def active_main(self) -> Group | None:
-        """The vault's Main group, once there is a key."""
+        """Return the vault's active Main group, or None if the vault has no key yet."""
         return Group.objects.filter(
             vault=self.vault, type=GroupType.MAIN, status=GroupStatus.VALID, retired_at__isnull=True
         ).first()
 
-    def _group(self, group_id: str, field: str, what: str, *, retired_too: bool = False) -> Group:
+    def _group(self, group_id: str, field: str, side: str, *, retired_too: bool = False) -> Group:
         if not group_id:
             raise missing(field)
         key = parse_id(group_id)
@@ -108,5 +113,5 @@ class Wish:
             raise invalid(field, "must be a UUID")
         group = Group.objects.filter(pk=key, vault=self.vault).first()
         if group is None or (group.retired_at is not None and not retired_too):
-            raise not_found(f"{what} key share holder group")
+            raise not_found(f"{side} key share holder group")
         return group

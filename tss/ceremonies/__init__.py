@@ -1,1 +1,1 @@
-"""How a ceremony runs: opened, supervised, its messages kept, its result taken over."""
+"""Ceremony coordination: starting ceremonies, relaying messages, supervision and storing results."""

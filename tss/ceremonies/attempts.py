@@ -1,8 +1,7 @@
-"""Who deals in the next attempt, and whether there should be one (R20, R21).
+"""Retry planning: whether a failed ceremony gets another attempt, and who deals or signs in it (R20, R21).
 
-Blame only steers this: first whoever was proved guilty is left out, then whoever did not come through while
-enough others remain. The holders of the target group can never be left out where they would get shares, for
-they are what the request is about.
+Blame only steers this choice. Nodes that were proved guilty are always left out, and unreliable nodes are
+left out while enough others remain. Target holders that would receive shares can never be left out.
 """
 
 from collections.abc import Collection
@@ -16,14 +15,17 @@ from tss.requests.obstacles import obstacle
 from tss.votes import decisions_of
 from wire.session import MAX_ATTEMPTS, choose_dealers
 
-# Further attempts wait for people, who may know what ails the nodes.
+# Further attempts need a manual retry, because an operator may know what is wrong with the nodes.
 MAX_AUTOMATIC_ATTEMPTS = 3
 
 
 @dataclass(frozen=True)
 class Failure:
-    """What one attempt blamed. node_ids: whom; proven: what they signed proves it; accuser: the node whose
-    word it is otherwise, "" where they were silent."""
+    """The nodes that one failed attempt blamed.
+
+    `proven` is true if their own signed messages prove the fault. Otherwise `accuser` is the node that
+    accused them, or "" if they were silent.
+    """
 
     node_ids: tuple[str, ...]
     proven: bool = False
@@ -32,10 +34,10 @@ class Failure:
 
 @dataclass(frozen=True)
 class Blamed:
-    """Node ids, from all attempts.
+    """The node ids that all attempts of a request have blamed so far.
 
-    guilty: what they signed proves it; unreliable: silent, or blamed by others' words; apart: sets of signers
-    that have failed together, where nobody can tell which of them it was.
+    `guilty` nodes were convicted by their own signed messages. `unreliable` nodes were silent or accused
+    without proof. `apart` has sets of signers that failed together, where the faulty signer is unknown.
     """
 
     guilty: frozenset[str] = frozenset()
@@ -47,24 +49,27 @@ class Blamed:
         return self.guilty.union(self.unreliable, *self.apart)
 
     def after(self, ceremony: Ceremony, failure: Failure) -> "Blamed":
-        """With one more attempt that failed."""
-        named = frozenset(failure.node_ids)
+        """Return a copy that includes the blame of one more failed attempt."""
+        accused = frozenset(failure.node_ids)
         if failure.proven:
-            return replace(self, guilty=self.guilty | named, unreliable=self.unreliable - named)
-        signed = not ceremony.changes_shares
-        # Accuser and accused: one of them is at fault, and a cheat may be either. Where shares are made the
-        # accuser is there again, whoever deals.
-        if signed and failure.accuser:
-            return replace(self, apart=self.apart | {named | {failure.accuser}})
-        if signed and not named:
+            return replace(self, guilty=self.guilty | accused, unreliable=self.unreliable - accused)
+        is_signing = not ceremony.changes_shares
+        # Either the accuser or the accused is at fault, so the two do not sign together again. This does not
+        # help in a ceremony that creates shares, where the accuser takes part again whoever deals.
+        if is_signing and failure.accuser:
+            return replace(self, apart=self.apart | {accused | {failure.accuser}})
+        if is_signing and not accused:
             return replace(self, apart=self.apart | {frozenset(ceremony.dealers)})
-        return replace(self, unreliable=(self.unreliable | named) - self.guilty)
+        return replace(self, unreliable=(self.unreliable | accused) - self.guilty)
 
 
 @dataclass(frozen=True)
 class NextAttempt:
-    """Of a failed attempt. retryable: another can help; automatic: it is safe without asking anybody;
-    leaves_out: of those who dealt or signed, who would not do so again."""
+    """The options after a failed attempt.
+
+    `retryable` is true if another attempt can help, and `automatic` if it is safe to start it without an
+    operator. `leaves_out` has the previous dealers or signers that the next attempt would not use.
+    """
 
     retryable: bool
     automatic: bool = False
@@ -72,7 +77,7 @@ class NextAttempt:
 
 
 def blamed_in(ceremonies: Collection[Ceremony]) -> Blamed:
-    """Whom the attempts so far have blamed."""
+    """Return the combined blame of the failed and stalled ceremonies among `ceremonies`."""
     blamed = Blamed()
     for ceremony in ceremonies:
         if ceremony.state in (CeremonyState.FAILED, CeremonyState.STALLED):
@@ -84,12 +89,17 @@ def blamed_in(ceremonies: Collection[Ceremony]) -> Blamed:
 
 
 def dealers_for(request: TssRequest, blamed: Blamed) -> tuple[str, ...] | None:
-    """Node ids of the dealers, () for KeyGen; None when fewer than t approved and are not proved guilty."""
+    """Return the node ids of the next attempt's dealers or signers, or () for a KeyGen.
+
+    Returns None if fewer than t holders have approved and are not proved guilty.
+    """
     intent = intent_of(request.intent)
     if intent.source is None:
         return ()
-    decided = decisions_of(request)
-    willing = {each for each, decision in decided.items() if decision == Decision.APPROVE} - blamed.guilty
+    decisions = decisions_of(request)
+    willing = {
+        voter_id for voter_id, decision in decisions.items() if decision == Decision.APPROVE
+    } - blamed.guilty
     ranked = [node_id for node_id in intent.eligible if node_id in willing]
     ranked.sort(key=lambda node_id: node_id in blamed.unreliable)
     needed = intent.source.threshold
@@ -99,9 +109,10 @@ def dealers_for(request: TssRequest, blamed: Blamed) -> tuple[str, ...] | None:
 
 
 def _apart(ranked: list[str], needed: int, apart: frozenset[frozenset[str]]) -> list[str] | None:
-    """The best so many among whom no set that failed together is whole; None where there are none.
+    """Return the `needed` best-ranked nodes that contain no whole set of `apart`, or None if that is
+    impossible.
 
-    There are no more such sets than attempts, so this tries few.
+    There is at most one such set for each attempt, so the recursive search stays small.
     """
     if len(ranked) < needed:
         return None
@@ -125,26 +136,27 @@ def outlook(
     stalled: bool,
     only_dealing: bool,
 ) -> NextAttempt:
-    """What can follow the failure of this attempt of the request.
+    """Decide whether and how the request can be retried after this ceremony failed.
 
-    blamed: in all attempts; failure: of this one; stalled: a retry goes on with the same ceremony;
-    only_dealing: who failed cannot deal and says so, but would receive.
-    Raises CanonicalError or WireError for documents that somebody spoilt.
+    `blamed` covers all attempts, and `failure` only this attempt. `stalled` means that a retry continues the
+    same ceremony. `only_dealing` means that the failed node reported that it cannot deal but can receive a
+    share. Raises CanonicalError or WireError if the stored documents are corrupt.
     """
     if obstacle(request):
         return NextAttempt(retryable=False)
     if stalled:
-        # Not where a slot holds a message that will never do. Expiry no longer matters: it has begun.
+        # A retry cannot help if a mailbox slot holds a provably invalid message. Expiry no longer matters,
+        # because the ceremony has started.
         return NextAttempt(retryable=not failure.proven)
     makes_shares = intent_of(request.intent).makes_shares
     targets = set(manifest_of(request.manifest).node_ids) if makes_shares else set()
     dealers = dealers_for(request, blamed)
-    over = request.attempt >= MAX_ATTEMPTS or timezone.now() >= request.expires_at
-    if over or blamed.guilty & targets or dealers is None:
+    exhausted = request.attempt >= MAX_ATTEMPTS or timezone.now() >= request.expires_at
+    if exhausted or blamed.guilty & targets or dealers is None:
         return NextAttempt(retryable=False)
     needed = set(dealers) if only_dealing else targets.union(dealers)
     all_replaced = bool(failure.node_ids) and not needed.intersection(failure.node_ids)
-    # Who lost a signing session by a restart (R23) can sign in the next one.
+    # A node that lost its signing session in a restart (R23) can sign in the next session.
     promising = all_replaced or not makes_shares
     automatic = promising and request.attempt < MAX_AUTOMATIC_ATTEMPTS
     return NextAttempt(True, automatic, frozenset(ceremony.dealers) - set(dealers))

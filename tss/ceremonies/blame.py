@@ -1,7 +1,7 @@
-"""Whom to blame when a participant leaves a ceremony.
+"""Blame assignment for a ceremony that a participant aborts or complains about.
 
-The public transcript is replayed: what it proves counts more than what the leaver says. Either only steers
-what the coordinator does next; nodes believe signed proofs (R21).
+The coordinator replays the public transcript, and what the transcript proves takes precedence over what the
+participant claims. Blame only steers the coordinator's next step; nodes trust only signed proofs (R21).
 """
 
 from dataclasses import dataclass
@@ -22,8 +22,12 @@ from wire.fields import WireError
 
 @dataclass(frozen=True)
 class Verdict:
-    """reason: a sentence for people; blamed: 1-based indices; proven: what they signed proves it; accuser:
-    whose word it is otherwise, 0 for nobody's."""
+    """The reason why a ceremony failed, and the participants at fault.
+
+    `reason` is shown to users, and `blamed` has 1-based participant indices. `proven` is true if signed
+    messages prove the fault. Otherwise `accuser` is the index of the accusing participant, or 0 if there is
+    none.
+    """
 
     reason: str
     blamed: list[int]
@@ -32,7 +36,10 @@ class Verdict:
 
 
 def proven(ceremony: Ceremony) -> Verdict | None:
-    """What the public transcript proves so far, if anything; of signing, once it is complete (`broken`)."""
+    """Return the fault that the public transcript of a dealing proves so far, or None.
+
+    Signing ceremonies return None; their transcript is checked once it is complete (see `broken`).
+    """
     if not ceremony.changes_shares:
         return None
     proof = find_culprit(context_of(ceremony), rounds.transcript(ceremony), start_of(ceremony))
@@ -40,7 +47,7 @@ def proven(ceremony: Ceremony) -> Verdict | None:
 
 
 def broken(ceremony: Ceremony, proof: ProtocolAbort) -> Verdict:
-    """What an error found in the public transcript says to people."""
+    """Turn an error found in the public transcript into a verdict with a readable reason."""
     if not proof.index:
         return Verdict(f"the messages have no result: {proof.detail} ({proof.code})", [])
     name = names_of(ceremony)[proof.index]
@@ -48,8 +55,11 @@ def broken(ceremony: Ceremony, proof: ProtocolAbort) -> Verdict:
 
 
 def all_prepared(ceremony: Ceremony) -> bool:
-    """The point of no return (R26): every participant has signed `prepared` and been served the others', so
-    each of them may have activated its share, whatever becomes of the ceremony here."""
+    """Return whether the ceremony has passed its point of no return (R26).
+
+    At that point every participant has signed `prepared` and can fetch the others' messages. Any participant
+    may then have activated its share, whatever happens to the ceremony at the coordinator.
+    """
     if ceremony.round <= ROUND_PREPARED or not ceremony.changes_shares:
         return False
     bodies = rounds.transcript(ceremony)
@@ -58,9 +68,10 @@ def all_prepared(ceremony: Ceremony) -> bool:
 
 
 def complained(ceremony: Ceremony, envelope: Envelope) -> Verdict | None:
-    """Judge a complaint at once (R22), when it arrives or when its round is complete.
+    """Return the verdict on a complaint in the `prepared` round, or None if there is no complaint (R22).
 
-    Whichever way it is decided, the accused or the accuser broke the protocol and nobody can go on.
+    A complaint is checked when it arrives and when its round is complete. Either the accused or the accuser
+    broke the protocol, so the ceremony cannot continue.
     """
     if envelope.round != ROUND_PREPARED or not ceremony.changes_shares:
         return None
@@ -74,16 +85,16 @@ def complained(ceremony: Ceremony, envelope: Envelope) -> Verdict | None:
 
 
 def left(ceremony: Ceremony) -> Verdict | None:
-    """Judge the first ABORT in the mailbox, if there is one."""
+    """Return the verdict on the first ABORT message in the mailbox, or None if there is none."""
     row = Message.objects.filter(ceremony=ceremony, type=ABORT).order_by("id").first()
     return judge(ceremony, Envelope.parse(bytes(row.envelope))) if row else None
 
 
 def judge(ceremony: Ceremony, envelope: Envelope) -> Verdict | None:
-    """Judge an ABORT envelope whose signature has been verified.
+    """Return the verdict on an ABORT envelope whose signature has been verified.
 
-    None: all messages are in and all are good, so the members have their certificate (R25) and leaving comes
-    too late.
+    Returns None if all messages have arrived and are valid. The participants then have their certificate
+    (R25), and the abort comes too late.
     """
     proof = proven(ceremony)
     if proof is not None or ceremony.round >= ceremony.rounds:
@@ -94,19 +105,21 @@ def judge(ceremony: Ceremony, envelope: Envelope) -> Verdict | None:
         abort = Abort.parse(envelope.body)
     except (CanonicalError, WireError):
         return Verdict(f"{sender} left the ceremony with a malformed message", [envelope.sender])
-    said = f"{sender} left in round {envelope.round + 1} of {ceremony.rounds}: {abort.message} ({abort.code})"
+    reason = (
+        f"{sender} left in round {envelope.round + 1} of {ceremony.rounds}: {abort.message} ({abort.code})"
+    )
     if abort.blamed not in names:
-        return Verdict(said, [])
+        return Verdict(reason, [])
     if abort.proof and not ceremony.changes_shares:
         context = signing_context_of(ceremony)
         if proves_two_announcements(context, abort.blamed, abort.proof):
             liar = names[abort.blamed]
             return Verdict(f"{liar} told two signers different things ({abort.code})", [abort.blamed], True)
     if abort.code == ECHO_MISMATCH and not ceremony.changes_shares:
-        # Whoever showed two signers two things is neither of them where three or more sign.
-        return Verdict(f"{said}: one of the signers did not show all others the same", [])
+        # With three or more signers, the equivocating signer may be neither of the two that disagree.
+        return Verdict(f"{reason}: one of the signers did not show all others the same", [])
     accused = names[abort.blamed]
-    return Verdict(f"{said}, which blames {accused}", [abort.blamed], accuser=envelope.sender)
+    return Verdict(f"{reason}, which blames {accused}", [abort.blamed], accuser=envelope.sender)
 
 
 def _is_prepared(context: SessionContext, sender: int, body: bytes) -> bool:

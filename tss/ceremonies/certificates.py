@@ -1,4 +1,4 @@
-"""The final certificate of a ceremony that makes shares (R25)."""
+"""The final certificate of a ceremony that creates shares (R25)."""
 
 from mpc.certificate import Certificate
 from mpc.dealing import certificate_of
@@ -8,10 +8,11 @@ from tss.models import Ceremony
 
 
 def of_messages(ceremony: Ceremony) -> Certificate | None:
-    """What the ceremony's messages amount to; None unless all are in and all are good.
+    """Build the certificate from the ceremony's messages, or return None unless all are present and valid.
 
-    Each node makes the same one from the same messages, so nobody has to hand it in, and nobody can hand in
-    another. The context comes from the request alone. Raises as `context_of` and `start_of`.
+    Every node derives the same certificate from the same messages, so no node submits it and no node can
+    substitute another. The context comes from the request alone. Raises the errors of `context_of` and
+    `start_of`.
     """
     if not ceremony.changes_shares or ceremony.round < ceremony.rounds:
         return None

@@ -1,4 +1,4 @@
-"""Does the step that is due for a request or a ceremony."""
+"""The worker's entry point, which runs the step that is due for a request or a ceremony."""
 
 from collections.abc import Callable
 from datetime import datetime
@@ -8,24 +8,24 @@ from tss import jobs
 from tss.ceremonies import opening, supervisor
 from tss.jobs import JobKind
 
-# A step is short and idempotent, and returns when to look again, or None when it is done.
+# Each step is short and idempotent. It returns the time of the next check, or None when it is done.
 _STEPS: dict[JobKind, Callable[[str], datetime | None]] = {
     JobKind.START_CEREMONY: opening.start,
     JobKind.DRIVE_CEREMONY: supervisor.drive,
 }
-# What the reference is the id of, for the log.
+# The log context records a job's reference under these field names.
 _REFERENCE = {JobKind.START_CEREMONY: "tss_request_id", JobKind.DRIVE_CEREMONY: "ceremony_id"}
 
 
 def run(kind: JobKind, reference: str) -> bool:
-    """Do the step unless it is another's turn, or was put off; whether this call did it."""
-    turn = jobs.claim(kind, reference)
-    if turn is None:
+    """Lease the job and run its step. Return False if the job is already leased or was postponed."""
+    lease = jobs.claim(kind, reference)
+    if lease is None:
         return False
     with log_context.about(**{_REFERENCE[kind]: reference}):
         try:
-            turn.finish(_STEPS[kind](reference))
+            lease.finish(_STEPS[kind](reference))
         except Exception:
-            turn.postpone()
+            lease.postpone()
             raise
     return True

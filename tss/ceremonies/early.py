@@ -1,9 +1,9 @@
-"""The first round of a signature that came with the approvals.
+"""The early round: first-round signing messages that nodes send together with their approvals.
 
-Nodes whose rule approves at once send their first messages along, for each of the few sets of signers that
-are likely (wire.session.early_signers). They wait beside the approvals. Where the last approval finds those
-of one set complete, the ceremony begins with its second round. Otherwise it begins as any other, with another
-session id, and nobody uses what was said.
+A node whose rule approves automatically attaches its first messages for each of the few likely signer sets
+(`wire.session.early_signers`). The messages are stored with the approval. If those of one signer set are
+complete at the last approval, the ceremony starts in its second round. Otherwise it starts normally with a
+different session id, and the early messages are never used.
 """
 
 from collections.abc import Sequence
@@ -23,54 +23,58 @@ from tss.votes import decisions_of
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.session import early_signers
 
-# Nodes keep what belongs to their messages for a minute, and lose it when they restart.
+# Nodes hold the secret state of their early messages for one minute, and lose it when they restart.
 _FRESH = timedelta(seconds=20)
-# Of the base64 that goes with one approval.
+# This limits the length of the Base64 text that accompanies one approval.
 MAX_EARLY = 1 << 17
 
 
 @dataclass(frozen=True)
 class FirstRound:
-    """signers: node ids, as `choose_dealers` gives them; envelopes: all of round 0."""
+    """All round 0 `envelopes` of one signer set. `signers` has the node ids, in the order of
+    `choose_dealers`.
+    """
 
     signers: tuple[str, ...]
     envelopes: Sequence[Envelope]
 
 
 def first_round(request: TssRequest) -> FirstRound | None:
-    """The first complete one among those who approved; None where there is none. Reads `approvals`."""
+    """Return the first signer set whose recent early messages are complete, or None. Reads the approvals."""
     since = timezone.now() - _FRESH
-    said = {row.node_id: row.early for row in approvals_of(request) if row.early and row.received_at > since}
-    if not said:
+    early_texts = {
+        row.node_id: row.early for row in approvals_of(request) if row.early and row.received_at > since
+    }
+    if not early_texts:
         return None
-    decided = decisions_of(request)
+    decisions = decisions_of(request)
     try:
         envelopes = {
-            node_id: [Envelope.parse(from_base64(each)) for each in text.split()]
-            for node_id, text in said.items()
-            if decided.get(node_id) == Decision.APPROVE
+            node_id: [Envelope.parse(from_base64(encoded)) for encoded in text.split()]
+            for node_id, text in early_texts.items()
+            if decisions.get(node_id) == Decision.APPROVE
         }
         for signers in early_signers(intent_of(request.intent)):
             if envelopes.keys() >= set(signers):
                 context = signing_context(request, EARLY, signers)
-                if found := _complete(context, envelopes):
-                    return FirstRound(signers, found)
+                if complete := _complete(context, envelopes):
+                    return FirstRound(signers, complete)
     except REFUSALS:
-        pass  # whoever said it says it properly, or is named, once the ceremony has begun
+        pass  # The ceremony starts normally. The sender then sends a valid message or is blamed.
     return None
 
 
-def _complete(context: SigningContext, said: dict[str, list[Envelope]]) -> list[Envelope]:
-    """Round 0 of the session, or nothing if some of it is missing. Raises ItemRefused, as the mailbox."""
-    found: dict[tuple[int, ...], Envelope] = {}
+def _complete(context: SigningContext, envelopes: dict[str, list[Envelope]]) -> list[Envelope]:
+    """Return the session's round 0 envelopes, or [] if any is missing. Raises ItemRefused if invalid."""
+    by_slot: dict[tuple[int, ...], Envelope] = {}
     for signer in context.signers:
-        for envelope in said[signer.node_id]:
+        for envelope in envelopes[signer.node_id]:
             if envelope.session_id != context.session_id():
                 continue
             slots.check(context, signer.index, envelope)
-            if (envelope.type, envelope.round) != (ROUND_MESSAGE, 0) or envelope.slot in found:
+            if (envelope.type, envelope.round) != (ROUND_MESSAGE, 0) or envelope.slot in by_slot:
                 raise ItemRefused("wrong_round", "one message of the first round goes with an approval")
-            found[envelope.slot] = envelope
+            by_slot[envelope.slot] = envelope
     pairwise = SCHEMES[context.protocol].rounds[0] is Delivery.PAIRWISE
-    each = len(context.signers) - 1 if pairwise else 1
-    return list(found.values()) if len(found) == each * len(context.signers) else []
+    per_signer = len(context.signers) - 1 if pairwise else 1
+    return list(by_slot.values()) if len(by_slot) == per_signer * len(context.signers) else []

@@ -1,4 +1,4 @@
-"""What is left of old shares after a success, as their holders have signed it (R26, R28)."""
+"""Report on the erasure of retired shares, based on the holders' signed statements (R26, R28)."""
 
 from tss.documents import intent_of, manifest_of
 from tss.models import RequestType, SetStatement, ShareSet, State, TssRequest
@@ -9,11 +9,11 @@ from wire.set_statement import ERASED
 
 
 def erasures(request: TssRequest) -> list[ErasureProgress]:
-    """Of each set that the request retires: how many members say that they have erased their shares.
+    """Return the erasure progress of each share set that the request has retired.
 
-    The set is worthless once n - t + 1 have.
+    A set is unusable once n - t + 1 holders have erased their shares.
     """
-    # The last set of a retired group is superseded before its Erase has succeeded.
+    # The last set of a retired group is already superseded before its Erase has succeeded.
     if request.type == RequestType.ERASE and request.state != State.SUCCEEDED:
         return []
     hashes = [retired.certificate_hash.hex() for retired in intent_of(request.intent).retires]
@@ -22,7 +22,7 @@ def erasures(request: TssRequest) -> list[ErasureProgress]:
 
 
 def also_holds(request: TssRequest) -> list[NodeMembership]:
-    """Other groups in which a replaced node holds shares: each has to be changed by itself (R28)."""
+    """Return the other groups in which a replaced node holds shares. Each needs its own change (R28)."""
     return [
         {"tss_node_id": replacement.old, **membership(holder)}
         for replacement in intent_of(request.intent).replaces

@@ -1,6 +1,7 @@
-"""Evidence: two signed envelopes that cannot both be honest (R22). Kept for ever, shown on the request.
+"""Evidence of misbehaviour: pairs of signed envelopes that cannot both be honest (R22).
 
-It convinces anybody who has the roster; what the nodes do about it they decide themselves.
+Evidence is stored permanently and shown with the request. Anybody who has the roster can verify it, and each
+node decides for itself how to react.
 """
 
 from audit import rationing
@@ -18,13 +19,14 @@ from wire.canonical import Json
 from wire.envelope import MAX_ENVELOPE, ROUND_MESSAGE, Envelope
 from wire.fields import Fields
 
-# One message as a participant was shown it: evidence if the mailbox holds another in its slot.
+# With this kind, a participant reports one message as it received it. The message is evidence if the mailbox
+# holds a different message in the same slot.
 _SEEN = "seen"
 _MAX_BASE64 = 4 * MAX_ENVELOPE // 3 + 4
 
 
 def accept(*, node: Node, value: Json) -> None:
-    """Take two envelopes that a participant has seen; the same evidence again changes nothing.
+    """Verify and store the evidence that a participant submits. Submitting it again changes nothing.
 
     Raises ItemRefused, WireError, or EnvelopeError for bytes that are not envelopes.
     """
@@ -34,30 +36,30 @@ def accept(*, node: Node, value: Json) -> None:
     first = Envelope.parse(from_base64(fields.text("first", max_length=_MAX_BASE64)))
     other = fields.text("second", max_length=0 if kind == _SEEN else _MAX_BASE64, empty=kind == _SEEN)
     fields.end()
-    row = (
+    participant = (
         Participant.objects.select_related("ceremony__request").filter(ceremony=session_id, node=node).first()
     )
-    if row is None:
+    if participant is None:
         raise ItemRefused("unknown_session", "no ceremony with this session id has this node")
     if kind == _SEEN:
-        pair = _other_half(row.ceremony, first)
+        pair = _other_half(participant.ceremony, first)
         if pair is None:
-            return  # it was shown what the mailbox holds
+            return  # The message does not conflict with the mailbox.
         kind, second = EvidenceKind.EQUIVOCATION, first
         first = pair
     else:
         kind, second = EvidenceKind(kind), Envelope.parse(from_base64(other))
     try:
-        _check(row.ceremony, kind, first, second)
+        _check(participant.ceremony, kind, first, second)
     except ItemRefused as refused:
         if rationing.due((node.pk, "evidence")):
-            _record(row.ceremony, node, "denied", {"reason": f"evidence: {refused.message}"})
+            _record(participant.ceremony, node, "denied", {"reason": f"evidence: {refused.message}"})
         raise
-    _keep(row.ceremony, kind, first, second, reporter=node)
+    _keep(participant.ceremony, kind, first, second, reporter=node)
 
 
 def keep_equivocation(ceremony: Ceremony, first: Envelope, second: Envelope) -> None:
-    """Keep what the mailbox itself saw: two verified messages of one sender for one slot."""
+    """Store as evidence two verified, different messages that one sender submitted for the same slot."""
     Evidence.objects.get_or_create(
         ceremony=ceremony,
         kind=EvidenceKind.EQUIVOCATION,
@@ -68,38 +70,40 @@ def keep_equivocation(ceremony: Ceremony, first: Envelope, second: Envelope) -> 
 
 
 def _other_half(ceremony: Ceremony, seen: Envelope) -> Envelope | None:
-    """What the mailbox holds in the slot of a message that a participant was shown, if that is another."""
+    """Return the mailbox's message in the slot of `seen` if the two differ, else None."""
     type, round, sender, recipient = seen.slot
     slot = {"type": type, "round": round, "sender": sender, "recipient": recipient}
-    held = Message.objects.filter(ceremony=ceremony, **slot).first()
-    if held is None:
+    stored = Message.objects.filter(ceremony=ceremony, **slot).first()
+    if stored is None:
         return None
-    envelope = Envelope.parse(bytes(held.envelope))
+    envelope = Envelope.parse(bytes(stored.envelope))
     return envelope if _equivocate(envelope, seen) else None
 
 
 def _check(ceremony: Ceremony, kind: EvidenceKind, first: Envelope, second: Envelope) -> None:
+    """Raise ItemRefused unless the two envelopes prove misbehaviour of the given kind in this ceremony."""
     context = any_context_of(ceremony)
-    own = bytes.fromhex(ceremony.session_id)
-    if first.session_id != own or not _signed_by_its_sender(context, first):
+    session_id = bytes.fromhex(ceremony.session_id)
+    if first.session_id != session_id or not _signed_by_its_sender(context, first):
         raise ItemRefused("no_evidence", "the first message is not a participant's of this ceremony")
     if kind == EvidenceKind.SPLIT_VIEW and not ceremony.changes_shares:
         raise ItemRefused("no_evidence", "a signing session that was seen in two ways makes no signature")
-    # The mailbox takes no others; one kept for each would let a participant fill the table with its own.
+    # The mailbox accepts no other rounds. Storing evidence for each would let a participant fill the table.
     if first.round >= ceremony.rounds:
         raise ItemRefused("no_evidence", f"the protocol has rounds 0 to {ceremony.rounds - 1}")
-    if second.session_id == own and second.protocol == first.protocol:
+    if second.session_id == session_id and second.protocol == first.protocol:
         if not _signed_by_its_sender(context, second):
             raise ItemRefused("no_evidence", "the second message is not signed by its sender")
         conflict = _equivocate if kind == EvidenceKind.EQUIVOCATION else _heard_different_rounds
         if not conflict(first, second):
             raise ItemRefused("no_evidence", "an honest sender can have signed both messages")
         return
-    # Of a session that was never opened here: somebody showed its signer another roster or digest. The index
-    # may differ there, the key does not.
-    known = Ceremony.objects.filter(pk=second.session_id.hex(), protocol=second.protocol).exists()
-    signed = any(second.verify(each.verify_key) for each in context.participants)
-    if kind != EvidenceKind.SPLIT_VIEW or known or not signed:
+    # The second envelope must belong to a session that the coordinator never opened, which means that its
+    # signer was shown another roster or digest. The signer's index may differ in that session, but its key
+    # does not.
+    is_known_session = Ceremony.objects.filter(pk=second.session_id.hex(), protocol=second.protocol).exists()
+    signed = any(second.verify(participant.verify_key) for participant in context.participants)
+    if kind != EvidenceKind.SPLIT_VIEW or is_known_session or not signed:
         raise ItemRefused("no_evidence", "the second message is of another ceremony, or not a participant's")
 
 
@@ -114,7 +118,7 @@ def _equivocate(first: Envelope, second: Envelope) -> bool:
 
 
 def _heard_different_rounds(first: Envelope, second: Envelope) -> bool:
-    """Whether two participants echo different transcripts of the rounds before theirs."""
+    """Return whether two participants echo different transcripts of the previous rounds."""
     if not first.type == second.type == ROUND_MESSAGE or first.round != second.round:
         return False
     return first.sender != second.sender and first.body[:HASH_SIZE] != second.body[:HASH_SIZE]
@@ -123,7 +127,7 @@ def _heard_different_rounds(first: Envelope, second: Envelope) -> bool:
 def _keep(
     ceremony: Ceremony, kind: EvidenceKind, first: Envelope, second: Envelope, *, reporter: Node
 ) -> None:
-    # One a sender and round is enough, so that nobody can fill the table.
+    # Only one row is stored for each sender and round, so that nobody can fill the table.
     _, created = Evidence.objects.get_or_create(
         ceremony=ceremony,
         kind=kind,

@@ -1,4 +1,4 @@
-"""The mailbox: immutable slots of signed messages (R22)."""
+"""The ceremony mailbox, which stores the participants' signed messages in write-once slots (R22)."""
 
 from collections.abc import Sequence
 
@@ -15,55 +15,61 @@ from vaults.models import Node
 from wire.envelope import ABORT, Envelope, EnvelopeError
 
 
-def take(said: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:
-    """Put envelopes into their slots, each from a node; the same message again changes nothing.
+def take(submitted: Sequence[tuple[Node, bytes]]) -> dict[int, Exception]:
+    """Validate and store the envelopes that nodes submit, and return the errors by position in `submitted`.
 
-    A second, different message in a slot is evidence against its sender and ends the ceremony. One that
-    stalled still takes what it lacks, and its last message completes it (R26). Returns what was refused, by
-    place in `said`.
+    Submitting the same message again changes nothing. A different message for a filled slot is evidence
+    against its sender and fails the ceremony. A stalled ceremony still accepts its missing messages, and the
+    last of them completes it (R26).
     """
     refused: dict[int, Exception] = {}
     envelopes: dict[int, Envelope] = {}
-    for place, (_, data) in enumerate(said):
+    for position, (_, data) in enumerate(submitted):
         try:
-            envelopes[place] = Envelope.parse(data)
+            envelopes[position] = Envelope.parse(data)
         except EnvelopeError as error:
-            refused[place] = error
+            refused[position] = error
     mailboxes = rounds.load_mailboxes(dict.fromkeys(each.session_id.hex() for each in envelopes.values()))
-    good: dict[int, tuple[Mailbox, Envelope]] = {}
-    for place, envelope in envelopes.items():
-        node = said[place][0]
+    accepted: dict[int, tuple[Mailbox, Envelope]] = {}
+    for position, envelope in envelopes.items():
+        node = submitted[position][0]
         try:
             mailbox = _checked(mailboxes.get(envelope.session_id.hex()), node, envelope)
         except REFUSALS as error:
-            refused[place] = error
+            refused[position] = error
         else:
-            good[place] = mailbox, envelope
-    complete, new = _put(list(good.values()))
-    for (place, (mailbox, envelope)), is_new in zip(list(good.items()), new, strict=True):
+            accepted[position] = mailbox, envelope
+    complete, new = _put(list(accepted.values()))
+    for (position, (mailbox, envelope)), is_new in zip(list(accepted.items()), new, strict=True):
         try:
             if not is_new:
-                _compare(mailbox.ceremony, said[place][0], envelope)
+                _compare(mailbox.ceremony, submitted[position][0], envelope)
         except REFUSALS as error:
-            refused[place] = error
-            del good[place]
+            refused[position] = error
+            del accepted[position]
     faults = _conclude(complete)
-    stored = {place: (said[place][0], each.ceremony, envelope) for place, (each, envelope) in good.items()}
+    stored = {
+        position: (submitted[position][0], each.ceremony, envelope)
+        for position, (each, envelope) in accepted.items()
+    }
     faults |= _look_for_blame([each for each in stored.values() if each[1].pk not in faults])
-    return refused | {place: faults[each.pk] for place, (_, each, _) in stored.items() if each.pk in faults}
+    return refused | {
+        position: faults[each.pk] for position, (_, each, _) in stored.items() if each.pk in faults
+    }
 
 
 def _look_for_blame(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -> dict[str, Exception]:
-    """End the ceremonies that a message speaks against; what went wrong with one, by its id."""
+    """Fail the ceremonies that received an abort or a complaint. Return errors by session id."""
     faults: dict[str, Exception] = {}
     for node, ceremony, envelope in stored:
-        if envelope.type == ABORT:  # which moves nothing, so that nobody has looked where it stands
+        # An abort does not advance the ceremony, so its state has not been reloaded.
+        if envelope.type == ABORT:
             ceremony.refresh_from_db(fields=["state", "round"])
         if ceremony.state != CeremonyState.OPEN or ceremony.pk in faults:
             continue
-        judge = blame.judge if envelope.type == ABORT else blame.complained
+        check = blame.judge if envelope.type == ABORT else blame.complained
         try:
-            if (verdict := judge(ceremony, envelope)) is not None:
+            if (verdict := check(ceremony, envelope)) is not None:
                 supervisor.judged(ceremony, verdict, actor=Actor.of_node(node))
         except REFUSALS as error:
             faults[ceremony.pk] = error
@@ -71,28 +77,28 @@ def _look_for_blame(stored: Sequence[tuple[Node, Ceremony, Envelope]]) -> dict[s
 
 
 def _conclude(complete: Sequence[Mailbox]) -> dict[str, Exception]:
-    """All messages are in: signatures are put together here, and certificates by a worker.
+    """Finish the ceremonies that have all their messages, and return errors by session id.
 
-    A worker also completes an Erase, because that locks the vault.
-
-    Returns what went wrong with one, by its id.
+    Signatures are combined in this process. A worker builds certificates, and also completes an Erase,
+    because that locks the vault.
     """
-    here = []
-    for each in complete:
-        if each.ceremony.changes_shares or each.ceremony.protocol == KEY_PROOF:
-            jobs.ring(jobs.JobKind.DRIVE_CEREMONY, each.ceremony.session_id)
+    signing = []
+    for mailbox in complete:
+        if mailbox.ceremony.changes_shares or mailbox.ceremony.protocol == KEY_PROOF:
+            jobs.ring(jobs.JobKind.DRIVE_CEREMONY, mailbox.ceremony.session_id)
         else:
-            here.append(each.ceremony)
-    return supervisor.conclude_all(here)
+            signing.append(mailbox.ceremony)
+    return supervisor.conclude_all(signing)
 
 
 def _checked(mailbox: Mailbox | None, node: Node, envelope: Envelope) -> Mailbox:
-    """The mailbox, if it takes the envelope from this node. Raises ItemRefused."""
+    """Return the mailbox if it accepts the envelope from this node. Raises ItemRefused otherwise."""
     if mailbox is None or node.pk not in mailbox.members:
         raise ItemRefused("unknown_session", "no ceremony with this session id has this node")
     ceremony = mailbox.ceremony
     context = any_context_of(ceremony)
-    # The roster is what the session id is made of; a row that somebody added makes nobody a participant.
+    # The roster is used because the session id is derived from it. An added database row does not make a node
+    # a participant.
     index = next((each.index for each in context.participants if each.node_id == node.tss_node_id), 0)
     if not index:
         raise ItemRefused("unknown_session", "no ceremony with this session id has this node")
@@ -104,36 +110,43 @@ def _checked(mailbox: Mailbox | None, node: Node, envelope: Envelope) -> Mailbox
     return mailbox
 
 
-def _denied(ceremony: Ceremony, node: Node, what: str) -> None:
+def _denied(ceremony: Ceremony, node: Node, description: str) -> None:
+    """Write a throttled audit event for a message that the node submitted but did not sign."""
     if rationing.due((node.pk, "message")):
         Actor.of_node(node).did(
             "denied",
             f"ceremony:{ceremony.session_id}",
-            {"reason": f"handed in {what}"},
+            {"reason": f"handed in {description}"},
             ceremony.request.organisation_id,
         )
 
 
 def _put(messages: Sequence[tuple[Mailbox, Envelope]]) -> tuple[list[Mailbox], list[bool]]:
-    """Fill the slots that are free; gives the complete mailboxes, and for each message whether it is new."""
-    # Also for a repeat: the process that stored the message may have been killed before it came to this.
-    moving = {
-        each.ceremony.pk: each
-        for each, envelope in messages
-        if each.ceremony.state == CeremonyState.STALLED
-        or (each.ceremony.state == CeremonyState.OPEN and envelope.type != ABORT)
+    """Store the messages in their free slots. Return the complete mailboxes, and whether each message was
+    new.
+    """
+    # A repeated message also advances the ceremony, because the process that first stored it may have been
+    # killed before it could do so.
+    advancing = {
+        mailbox.ceremony.pk: mailbox
+        for mailbox, envelope in messages
+        if mailbox.ceremony.state == CeremonyState.STALLED
+        or (mailbox.ceremony.state == CeremonyState.OPEN and envelope.type != ABORT)
     }
-    return rounds.advanced(list(moving.values()), messages)
+    return rounds.advanced(list(advancing.values()), messages)
 
 
 def _compare(ceremony: Ceremony, node: Node, envelope: Envelope) -> None:
-    """A message whose slot was filled before. Raises ItemRefused unless that was the same."""
+    """Check a message that was not stored. Raises ItemRefused unless its slot holds the same message.
+
+    A different message in the slot is stored as evidence and fails the ceremony.
+    """
     type, round, sender, recipient = envelope.slot
     earlier = Message.objects.filter(
         ceremony=ceremony, type=type, round=round, sender=sender, recipient=recipient
     ).first()
     first = Envelope.parse(bytes(earlier.envelope)) if earlier is not None else None
-    # Two signatures over the same content say the same thing twice.
+    # Two different signatures over the same content are not an equivocation.
     if first is not None and first.signed_bytes() == envelope.signed_bytes():
         return
     ceremony.refresh_from_db(fields=["state"])

@@ -1,6 +1,8 @@
-"""The start of an approved request: a ceremony opens, goes on, or a decree takes effect.
+"""The start of an approved request: it opens a ceremony, resumes a stalled one, or applies a governance
+change.
 
-Whoever hands in the last approval begins a Sign; for the rest, which holds the vault, a worker is called.
+A Sign starts in the process that receives its last approval. A worker starts all other types, because they
+lock the vault.
 """
 
 from collections.abc import Mapping, Sequence
@@ -43,10 +45,10 @@ from wire.fields import WireError
 from wire.session import MAX_ATTEMPTS
 
 _DRIVER = Actor.system("driver")
-# How long an approved request waits for another ceremony of its vault, or for a share set that the database
-# lacks, before it looks again; the end of that ceremony rings it earlier.
+# An approved request waits this long between checks while another ceremony of its vault runs, or while the
+# database lacks a share set. The end of that ceremony triggers an earlier check.
 _WAIT_S = 5
-# Those of the request, and what changes shares of the vault now.
+# This selects the request's own ceremonies, and any open ceremony that changes the vault's shares.
 _BESIDE = CompiledQuery(
     lambda request, vault: Ceremony.objects.filter(
         Q(request=request) | Q(vault=vault, state=CeremonyState.OPEN, changes_shares=True)
@@ -58,30 +60,35 @@ _NOW = CompiledQuery(
 
 
 def start(request_id: str) -> datetime | None:
-    """Begin what an approved request is for and call its nodes; returns when to try again, or None."""
+    """Start an approved request and notify its nodes. Return the time of the next try if it must wait, else
+    None.
+    """
     [(vault_id, type)] = TssRequest.objects.filter(pk=request_id).values_list("vault", "type")
-    # A decree of the vault comes before what is read here or after the start, never in between (P12).
+    # The lock orders a governance change either before these reads or after the start, never between them
+    # (P12).
     lock = vaults.sharing_vault if type == RequestType.SIGN else vaults.holding_vault
     return with_fresh(request_id, _start, locks=lock(vault_id))
 
 
 def begin(requests: Sequence[TssRequest]) -> None:
-    """Begin Signs that their last approvals have just approved, in the same transaction.
+    """Start Sign requests in the transaction that stores their last approvals.
 
-    The caller shares their vaults and has locked the requests' rows.
+    The caller must hold shared locks on their vaults, and must have locked the request rows.
     """
-    for request, facts in zip(requests, _facts(requests), strict=True):
-        _go_on(request, facts)
+    for request, conditions in zip(requests, _facts(requests), strict=True):
+        _go_on(request, conditions)
 
 
 def next_check(ceremony: Ceremony) -> datetime:
-    """When to look after an open ceremony again, if nothing happens before."""
+    """Return when an open ceremony times out: at its round timeout or its deadline, whichever is earlier."""
     timeout = timedelta(seconds=settings.QUORATE["ROUND_TIMEOUT_S"])
     return min(ceremony.deadline, ceremony.progress_at + timeout)
 
 
 def wait_again(ceremony: Ceremony, now: datetime) -> datetime:
-    """Give an open ceremony its whole time once more, from `now`; returns when to look after it."""
+    """Restart an open ceremony's round timeout and deadline from `now`, and return the time of its next
+    check.
+    """
     ceremony.progress_at, ceremony.deadline = now, _deadline(now)
     still_open = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.OPEN)
     still_open.update(progress_at=now, deadline=ceremony.deadline)
@@ -94,10 +101,11 @@ def _start(request: TssRequest) -> datetime | None:
 
 @dataclass(frozen=True)
 class _Facts:
-    """What decides how an approved request goes on.
+    """The state that decides how an approved request starts.
 
-    now: the time of the database; earlier: its ceremonies; busy: whether it has to wait for others; problem:
-    why it cannot come true any more; documents: what participants are shown.
+    `now` is the database's time, and `earlier` has the request's previous ceremonies. `busy` is true if the
+    request must wait. `problem` is the reason why it can no longer succeed, or "". `documents` are sent to
+    the participants.
     """
 
     now: datetime
@@ -113,7 +121,7 @@ class _Facts:
 
 
 def _facts(requests: Sequence[TssRequest]) -> list[_Facts]:
-    """Of each; all is asked at once, before anything is changed."""
+    """Load the start conditions of all requests in one batch of queries, before anything is changed."""
     with preload(*queries(requests)):
         return [_facts_of(request) for request in requests]
 
@@ -143,12 +151,13 @@ def _facts_of(request: TssRequest) -> _Facts:
     ceremonies = _BESIDE(request=request.pk, vault=request.vault_id)
     [now] = _NOW(vault=request.vault_id)
     earlier = [ceremony for ceremony in ceremonies if ceremony.request_id == request.pk]
-    stalled = any(each.state == CeremonyState.STALLED for each in earlier)
-    # R24: signing goes on with the active set. A decree waits like a change of shares, as does an Erase.
+    stalled = any(other.state == CeremonyState.STALLED for other in earlier)
+    # R24: signing continues with the active set. A governance change or an Erase waits, like a change of
+    # shares.
     waits = intent.makes_shares or not intent.runs_ceremony or intent.type == RequestType.ERASE
-    busy = waits and any(each.state == CeremonyState.OPEN for each in ceremonies)
+    busy = waits and any(other.state == CeremonyState.OPEN for other in ceremonies)
     problem = "" if stalled else obstacle(request)
-    shown = (
+    documents = (
         {} if problem or not intent.runs_ceremony else proofs.documents(request, proofs.proved_with(request))
     )
     return _Facts(
@@ -157,34 +166,38 @@ def _facts_of(request: TssRequest) -> _Facts:
         earlier,
         busy=busy or bool(reconcile.problem(request.vault_id)),
         problem=problem,
-        documents=shown,
+        documents=documents,
     )
 
 
-def _go_on(request: TssRequest, facts: _Facts) -> datetime | None:
-    stalled = facts.stalled
+def _go_on(request: TssRequest, conditions: _Facts) -> datetime | None:
+    """Start, expire or end the request as its conditions require. Return a retry time if it must wait."""
+    stalled = conditions.stalled
     if stalled is None:
         if services.expired(request):
             return None
-        if facts.problem:
-            _unsatisfiable(request, facts.problem)
+        if conditions.problem:
+            _unsatisfiable(request, conditions.problem)
             return None
-    if facts.busy:
-        return facts.now + timedelta(seconds=_WAIT_S)
+    if conditions.busy:
+        return conditions.now + timedelta(seconds=_WAIT_S)
     if stalled is not None:
-        _reopen(request, stalled, facts.now)
+        _reopen(request, stalled, conditions.now)
     elif intent_of(request.intent).runs_ceremony:
-        _attempt(request, facts)
+        _attempt(request, conditions)
     else:
         _decree(request)
     return None
 
 
-def _attempt(request: TssRequest, facts: _Facts) -> None:
-    early = None if facts.earlier else first_round(request)
-    dealers = early.signers if early else attempts.dealers_for(request, attempts.blamed_in(facts.earlier))
-    # R20: attempts only rise, also where the one that was to go on was given up meanwhile.
-    last = max((ceremony.attempt for ceremony in facts.earlier), default=0)
+def _attempt(request: TssRequest, conditions: _Facts) -> None:
+    """Choose the dealers and open the request's next ceremony, or mark the request Unsatisfiable."""
+    early = None if conditions.earlier else first_round(request)
+    dealers = (
+        early.signers if early else attempts.dealers_for(request, attempts.blamed_in(conditions.earlier))
+    )
+    # R20: the attempt number only increases, even if the ceremony that was to be resumed has been abandoned.
+    last = max((ceremony.attempt for ceremony in conditions.earlier), default=0)
     if dealers is None:
         _unsatisfiable(request, "too few source holders that approved are left to deal")
     elif last >= MAX_ATTEMPTS:
@@ -193,19 +206,20 @@ def _attempt(request: TssRequest, facts: _Facts) -> None:
         if last >= request.attempt:
             request.attempt = last + 1
             TssRequest.objects.filter(pk=request.pk).update(attempt=request.attempt)
-        _open(request, dealers, facts, early)
+        _open(request, dealers, conditions, early)
 
 
 def _open(
     request: TssRequest,
     dealers: tuple[str, ...],
-    facts: _Facts,
+    conditions: _Facts,
     early: FirstRound | None,
 ) -> None:
+    """Create the ceremony and its participants, move the request to Running, and notify the nodes."""
     makes_shares = intent_of(request.intent).makes_shares
     context_for = session_context if makes_shares else signing_context
     context = context_for(request, EARLY if early else request.attempt, dealers)
-    now = facts.now
+    now = conditions.now
     ceremony = Ceremony(
         session_id=context.session_id().hex(),
         request=request,
@@ -228,35 +242,35 @@ def _open(
             ceremony_id=ceremony.pk,
             node_id=node_id,
             index=index,
-            name=facts.voters[node_id].name,
+            name=conditions.voters[node_id].name,
         )
         for node_id, index in members.items()
     ]
-    first = early.envelopes if early else ()
+    first_envelopes = early.envelopes if early else ()
 
-    def rows() -> None:
+    def write_rows() -> None:
         if makes_shares:
             try:
                 ceremony.save(force_insert=True)
                 Participant.objects.bulk_create(participants)
-            except IntegrityError:  # R24: another ceremony of this key opened first
+            except IntegrityError:  # R24: another ceremony of this key opened first.
                 raise Stale from None
         else:
-            for each in (ceremony, *participants, *(rounds.row(ceremony, each) for each in first)):
+            for each in (ceremony, *participants, *(rounds.row(ceremony, each) for each in first_envelopes)):
                 add(each)
         if intent_of(request.intent).export is not None:
             vaults.mark_exported(request.vault)
-        waking.wake(members, letters.begun(ceremony, facts.documents, members))
+        waking.wake(members, letters.begun(ceremony, conditions.documents, members))
         for approval in approvals_of(request):
-            approval.early = ""  # for rows that this transaction has yet to write
-        if first:
-            waking.wake(members, letters.messages(ceremony.session_id, 0, first, members))
+            approval.early = ""  # This clears the approvals that this transaction has not written yet.
+        if first_envelopes:
+            waking.wake(members, letters.messages(ceremony.session_id, 0, first_envelopes, members))
 
-    transition(request=request, to=State.RUNNING, actor=_DRIVER, rows=rows)
+    transition(request=request, to=State.RUNNING, actor=_DRIVER, rows=write_rows)
 
 
 def _reopen(request: TssRequest, ceremony: Ceremony, now: datetime) -> None:
-    """R26: what all have prepared is completed and never replaced, however late it is."""
+    """Resume a stalled ceremony. Shares that all have prepared are completed and never replaced (R26)."""
 
     def rows() -> None:
         stalled = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.STALLED)
@@ -273,7 +287,7 @@ def _reopen(request: TssRequest, ceremony: Ceremony, now: datetime) -> None:
                     look_at=now,
                     looks=0,
                 )
-        except IntegrityError:  # R24
+        except IntegrityError:  # R24: another ceremony of this key is open.
             raise Stale from None
         if reopened != 1:
             raise Stale
@@ -299,5 +313,5 @@ def _unsatisfiable(request: TssRequest, problem: str) -> None:
 
 
 def _deadline(now: datetime) -> datetime:
-    # R15: a hard end, whatever progress is made.
+    # R15: the deadline is fixed, however much progress the ceremony makes.
     return now + timedelta(seconds=settings.QUORATE["CEREMONY_DEADLINE_S"])

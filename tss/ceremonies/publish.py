@@ -1,6 +1,7 @@
-"""What a final certificate changes: share sets, rosters, root keys, and the requests that it overtakes.
+"""Publication of a final certificate: the new share set, roster and root keys replace the old ones.
 
-All of it in the transaction of the request's success, which holds the vault.
+Everything runs in the transaction that marks the request Succeeded, which locks the vault. Open requests that
+the new set invalidates end in the same transaction.
 """
 
 import secrets
@@ -26,10 +27,10 @@ _SHARE_GROUP_ID_LENGTH = 20
 
 
 def conflict(request: TssRequest, certificate: Certificate) -> str:
-    """Why the certified set cannot take its place in these rows, or "".
+    """Return why the certified share set conflicts with the database, or "" if it can be published.
 
-    Only what would be overwritten counts: whether the request was still a good idea no longer does, since its
-    holders have the shares. Root keys never change.
+    Only data that would be overwritten is checked. The request's other preconditions no longer matter,
+    because its holders already have the shares. Root keys never change.
     """
     intent = intent_of(request.intent)
     retired = _retired_group(request)
@@ -54,7 +55,10 @@ def conflict(request: TssRequest, certificate: Certificate) -> str:
 
 
 def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -> None:
-    """Put the certified set in the place of what it supersedes. Raises Stale when the group changed."""
+    """Store the certified share set as active, and supersede the sets that it replaces.
+
+    Raises `Stale` if the group changed concurrently.
+    """
     retired = _retired_group(request)
     if retired is not None:
         main = Group.objects.get(pk=retired)
@@ -106,32 +110,35 @@ def _update_group(group: Group, request: TssRequest) -> None:
 
 def _next_refresh(group: Group, request: TssRequest) -> datetime | None:
     if request.type == RequestType.IMPORT:
-        return timezone.now()  # the shares that the importer dealt, and so knows, are replaced at once
+        # The importer dealt the shares and knows them, so they are refreshed immediately.
+        return timezone.now()
     return timezone.now() + group.refresh_every if group.refresh_every else None
 
 
 def _replace_holders(group: Group, request: TssRequest) -> None:
-    """The roster of the manifest, under the names that the request gave; who stays keeps its status."""
-    seats = {voter.node_id: voter for voter in request.voters.filter(target=True)}
-    before = {holder.node_id: holder for holder in group.holders.all()}
+    """Replace the group's holders with the request's roster. Remaining holders keep their status."""
+    target_voters = {voter.node_id: voter for voter in request.voters.filter(target=True)}
+    old_holders = {holder.node_id: holder for holder in group.holders.all()}
     group.holders.all().delete()
     node_ids = manifest_of(request.manifest).node_ids
     holders = []
     for index, node_id in enumerate(node_ids, start=1):
-        seat, kept = seats[node_id], before.get(node_id)
-        holder = Holder(group=group, index=index, node_id=node_id, name=seat.name, signer=seat.signer)
-        # A node that has got a place of its own meanwhile can no longer be meant for another's.
-        if kept is not None and kept.replacement_id not in seats:
-            holder.status, holder.replacement_id = kept.status, kept.replacement_id
+        target_voter, previous = target_voters[node_id], old_holders.get(node_id)
+        holder = Holder(
+            group=group, index=index, node_id=node_id, name=target_voter.name, signer=target_voter.signer
+        )
+        # A node that has joined the roster in the meantime can no longer be another holder's replacement.
+        if previous is not None and previous.replacement_id not in target_voters:
+            holder.status, holder.replacement_id = previous.status, previous.replacement_id
         holders.append(holder)
     Holder.objects.bulk_create(holders)
-    if len(holders) != len(before):
-        counts.count(selectors.holders_scope(group.vault_id), len(holders) - len(before))
+    if len(holders) != len(old_holders):
+        counts.count(selectors.holders_scope(group.vault_id), len(holders) - len(old_holders))
 
 
 def _store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None:
     """Store the root keys of a new vault, and a key share group for each curve that has none yet."""
-    named = set(KeyShareGroup.objects.filter(group=group).values_list("curve", flat=True))
+    existing_curves = set(KeyShareGroup.objects.filter(group=group).values_list("curve", flat=True))
     roots = [
         RootKey(vault_id=request.vault_id, curve=curve, root_extended_public_key=xpub)
         for curve, xpub in keys.items()
@@ -145,24 +152,25 @@ def _store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None
             root_extended_public_key=xpub,
         )
         for curve, xpub in keys.items()
-        if curve not in named
+        if curve not in existing_curves
     ]
     RootKey.objects.bulk_create(roots)
     KeyShareGroup.objects.bulk_create(shares)
 
 
 def _supersede(group: Group, *, by: Ceremony) -> None:
+    """Deactivate the group's active share set, and fail the group's stalled ceremonies other than `by`."""
     now = timezone.now()
     for share_set in ShareSet.objects.filter(group=group, active=True).select_related("group__vault"):
         ShareSet.objects.filter(pk=share_set.pk).update(active=False, superseded_at=now)
         webhook_events.set_superseded(share_set)
-    # Of two sets from one base only one becomes final (R26): what has not, never will.
+    # Only one of two sets dealt from the same base can become final (R26), so these ceremonies never will.
     stalled = Ceremony.objects.filter(request__in=group.tss_requests.all(), state=CeremonyState.STALLED)
     stalled.exclude(pk=by.pk).update(state=CeremonyState.FAILED)
 
 
 def _retired_group(request: TssRequest) -> uuid.UUID | None:
-    """The Main group whose place the target takes (R26)."""
+    """Return the id of the Main group that the target group replaces, or None (R26)."""
     retired = [uuid.UUID(each.group_id) for each in intent_of(request.intent).retires]
     return next((group_id for group_id in retired if group_id != request.target_group_id), None)
 

@@ -1,4 +1,4 @@
-"""Where a ceremony stands: which rounds are complete, and who has not spoken."""
+"""Round tracking for ceremonies: storing messages, advancing rounds and finding silent participants."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -16,14 +16,15 @@ from tss.nodes import letters
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.session import DEALING_PROTOCOLS
 
-# How the messages of each round travel, by protocol; what is secret in a broadcast is sealed for one of them.
+# For each protocol, this lists whether each round is broadcast or pairwise. Secret parts of a broadcast are
+# encrypted for their recipient.
 DELIVERIES = {
     **dict.fromkeys(DEALING_PROTOCOLS, (Delivery.BROADCAST,) * (ROUND_ACTIVATED + 1)),
     **{protocol: scheme.rounds for protocol, scheme in SCHEMES.items()},
 }
-# Messages are welcome: the ceremony runs, or can still be completed (R26).
+# A ceremony accepts messages while it runs, and while it is stalled and can still be completed (R26).
 LISTENING = (CeremonyState.OPEN, CeremonyState.STALLED)
-# With its last message it is due for a worker, whatever becomes of the process that stores it.
+# The last round also makes the ceremony due for a worker, in case the process that stores the message dies.
 _ADVANCE = """
 UPDATE tss_ceremony
 SET round = round + 1, progress_at = {now}, looks = 0, look_at = CASE WHEN round + 1 >= rounds THEN {now} END
@@ -69,72 +70,86 @@ class Mailbox(NamedTuple):
 def load_mailboxes(session_ids: Iterable[str]) -> dict[str, Mailbox]:
     """Return the mailboxes of the ceremonies that exist, by session id."""
     results = execute_batch(
-        *(query.bind(session=each) for each in session_ids for query in (_CEREMONY, _MEMBERS))
+        *(query.bind(session=session_id) for session_id in session_ids for query in (_CEREMONY, _MEMBERS))
     )
     return {
         ceremony.pk: Mailbox(ceremony, dict(members))
-        for found, members in zip(results[::2], results[1::2], strict=True)
-        for ceremony in found
+        for ceremonies, members in zip(results[::2], results[1::2], strict=True)
+        for ceremony in ceremonies
     }
 
 
 def advance(ceremony: Ceremony) -> bool:
-    """Move on if the round is complete and wake the participants; whether all rounds are complete now.
+    """Advance past the current round if it is complete, notify the nodes, and return whether all rounds are
+    done.
 
-    False as well where somebody else moves it on or ends it at this moment, and draws the consequences.
+    Also returns False if another process advances or ends the ceremony concurrently; that process then
+    handles the result. This must run after the message has committed, so that at least one of several
+    concurrent senders counts all messages.
 
-    Runs after the commit of the message: of several last senders at least one then counts them all. A round
-    is served once this has moved past it, and never of a ceremony that failed before: so nobody can hold all
-    `prepared` signatures of a ceremony that the rows call failed and not stalled.
+    A round is served to nodes only after the ceremony has advanced past it, which a failed ceremony never
+    does. No node can therefore hold all `prepared` signatures of a ceremony that is recorded as failed and
+    not as stalled.
     """
     return bool(advanced([Mailbox(ceremony, dict(_MEMBERS(session=ceremony.pk)))])[0])
 
 
 def advanced(
-    mailboxes: Sequence[Mailbox], storing: Sequence[tuple[Mailbox, Envelope]] = ()
+    mailboxes: Sequence[Mailbox], new_messages: Sequence[tuple[Mailbox, Envelope]] = ()
 ) -> tuple[list[Mailbox], list[bool]]:
-    """`advance` for several at once; those whose rounds are complete.
+    """Store messages, and advance several ceremonies as `advance` does, in one batch.
 
-    storing: messages that go into their slots first, where these are free and the ceremony listens; gives for
-    each whether it did. The database decides which came first.
+    Each message in `new_messages` is stored if its slot is free and its ceremony accepts messages; the
+    database decides between concurrent writers. Returns the mailboxes whose rounds are all complete, and
+    whether each message was stored.
     """
-    going = [each for each in mailboxes if each.ceremony.round < each.ceremony.rounds]
+    unfinished = [each for each in mailboxes if each.ceremony.round < each.ceremony.rounds]
     complete = [each for each in mailboxes if each.ceremony.round >= each.ceremony.rounds]
-    # With the messages in one transaction, these would not see each other's last ones.
-    queues = storing and going and connection.vendor == "postgresql"
-    queue = [RawSql(_QUEUE, [sorted(each.ceremony.pk for each in going)])] if queues else []
-    moves = (
-        ask for each in going for ask in (_moving(each.ceremony), _STANDS.bind(ceremony=each.ceremony.pk))
+    # The messages are stored in the same transaction, so without a lock two concurrent transactions would not
+    # see each other's last message.
+    needs_lock = new_messages and unfinished and connection.vendor == "postgresql"
+    locks = [RawSql(_QUEUE, [sorted(each.ceremony.pk for each in unfinished)])] if needs_lock else []
+    advances = (
+        statement
+        for each in unfinished
+        for statement in (_moving(each.ceremony), _STANDS.bind(ceremony=each.ceremony.pk))
     )
-    answers = iter(execute_batch(*queue, *(_storing(*each) for each in storing), *moves)[len(queue) :])
-    stored = [bool(next(answers)) for _ in storing]
-    oversized = {(box.ceremony.pk, each.round) for box, each in storing if len(each.body) > _MAX_PUSHED_BODY}
-    behind = []
-    for mailbox, moved, [stands] in zip(going, answers, answers, strict=True):
+    results = iter(
+        execute_batch(*locks, *(_storing(*each) for each in new_messages), *advances)[len(locks) :]
+    )
+    stored = [bool(next(results)) for _ in new_messages]
+    oversized = {
+        (box.ceremony.pk, each.round) for box, each in new_messages if len(each.body) > _MAX_PUSHED_BODY
+    }
+    outdated = []
+    for mailbox, moved, [progress] in zip(unfinished, results, results, strict=True):
         ceremony, number = mailbox.ceremony, mailbox.ceremony.round
-        # Also where somebody else has moved it: the driver must not take it for one that is overdue.
-        ceremony.state, ceremony.round, ceremony.progress_at = stands
+        # This is also updated if another process advanced the ceremony, so that the driver does not consider
+        # it overdue.
+        ceremony.state, ceremony.round, ceremony.progress_at = progress
         ended = ceremony.round >= ceremony.rounds
         if moved:
             complete += [mailbox] if ended else []
-            # Whoever signs has said all by then.
+            # Signers do not need the last round, because they have nothing more to send.
             if ceremony.changes_shares or not ended:
                 _pass_on(mailbox, number, oversized=(ceremony.pk, number) in oversized)
-        elif storing and ceremony.round > number and not ended:
-            behind.append(mailbox)  # these messages may be of a round that it was not known to be in
-    return complete + (advanced(behind)[0] if behind else []), stored
+        elif new_messages and ceremony.round > number and not ended:
+            # The new messages may belong to the later round that the ceremony has reached in the meantime.
+            outdated.append(mailbox)
+    return complete + (advanced(outdated)[0] if outdated else []), stored
 
 
 def row(ceremony: Ceremony, envelope: Envelope) -> Message:
-    """The envelope in its slot."""
+    """Return an unsaved `Message` that holds the envelope in its mailbox slot."""
     type, round, sender, recipient = envelope.slot
     slot = {"type": type, "round": round, "sender": sender, "recipient": recipient}
     return Message(ceremony_id=ceremony.pk, **slot, envelope=envelope.encode())
 
 
 def _storing(mailbox: Mailbox, envelope: Envelope) -> RawSql:
-    listens = RawSql(_LISTENS, [mailbox.ceremony.pk, *LISTENING])
-    return insert_if_sql(row(mailbox.ceremony, envelope), listens, "ON CONFLICT DO NOTHING RETURNING id")
+    """Return an INSERT that stores the envelope if its slot is free and the ceremony accepts messages."""
+    is_accepting = RawSql(_LISTENS, [mailbox.ceremony.pk, *LISTENING])
+    return insert_if_sql(row(mailbox.ceremony, envelope), is_accepting, "ON CONFLICT DO NOTHING RETURNING id")
 
 
 def _pass_on(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
@@ -148,14 +163,15 @@ def _pass_on(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
 
 
 def _moving(ceremony: Ceremony) -> RawSql:
+    """Return an UPDATE that advances the ceremony only if its current round is complete."""
     now, moment = clock.in_sql()
-    own, round = ceremony.pk, ceremony.round
-    slots = [expected(ceremony, round), own, ROUND_MESSAGE, round]
-    return RawSql(_ADVANCE.format(now=now), [*moment, *moment, own, round, *LISTENING, *slots])
+    session_id, round = ceremony.pk, ceremony.round
+    slots = [expected(ceremony, round), session_id, ROUND_MESSAGE, round]
+    return RawSql(_ADVANCE.format(now=now), [*moment, *moment, session_id, round, *LISTENING, *slots])
 
 
 def expected(ceremony: Ceremony, round: int) -> int:
-    """How many messages make the round complete."""
+    """Return the number of messages that complete the round."""
     return ceremony.participants * _of_each(ceremony, round)
 
 
@@ -165,13 +181,16 @@ def _of_each(ceremony: Ceremony, round: int) -> int:
 
 
 def silent(ceremony: Ceremony) -> list[int]:
-    """Who has not sent its message of the current round; nobody once all rounds are complete."""
+    """Return the indices of the participants that have not sent all their messages of the current round."""
     if ceremony.round >= ceremony.rounds:
         return []
     messages = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, round=ceremony.round)
-    heard, wanted = Counter(messages.values_list("sender", flat=True)), _of_each(ceremony, ceremony.round)
+    received, per_sender = (
+        Counter(messages.values_list("sender", flat=True)),
+        _of_each(ceremony, ceremony.round),
+    )
     indices = ceremony.members.order_by("index").values_list("index", flat=True)
-    return [index for index in indices if heard[index] < wanted]
+    return [index for index in indices if received[index] < per_sender]
 
 
 def transcript(ceremony: Ceremony) -> dict[int, dict[int, bytes]]:

@@ -1,4 +1,4 @@
-"""What a Sign request ends with: signatures that the mailbox's public messages amount to, each verified."""
+"""The signatures of a Sign request: combining them from the public messages, storing and serializing them."""
 
 from typing import cast
 
@@ -19,10 +19,10 @@ _RESULT = CompiledQuery(lambda request: SigningResult.objects.filter(request=req
 
 
 def combined(ceremony: Ceremony) -> tuple[Signature, ...]:
-    """One signature for each item, from complete rounds.
+    """Combine the messages of a complete ceremony into one verified signature for each item.
 
-    Raises ProtocolAbort where there is none, FaultyParticipant if it proves who is at fault; and what
-    `signing_context_of` raises.
+    Raises ProtocolAbort if they yield no valid signature, or FaultyParticipant if they prove who is at fault.
+    Also raises the errors of `signing_context_of`.
     """
     statement = source_statement(ceremony)
     if statement is None:
@@ -31,7 +31,7 @@ def combined(ceremony: Ceremony) -> tuple[Signature, ...]:
 
 
 def keep(request: TssRequest, signatures: tuple[Signature, ...]) -> None:
-    """Store the signatures, in the transaction of the request's success; an Export has none."""
+    """Store the signatures in the transaction that marks the request Succeeded. An Export has none."""
     if not signatures:
         return
     ecdsa = SCHEMES[intent_of(request.intent).protocol].paired
@@ -49,7 +49,7 @@ def query(request_id: str) -> BoundQuery:
 
 
 def represent(request: TssRequest) -> list[responses.Signature]:
-    """The signatures with the path of the key of each; none while there are none."""
+    """Return the request's signatures, each with its derivation path, or [] if it has none yet."""
     if request.state != State.SUCCEEDED:
         return []
     result = next(iter(_RESULT(request=request.pk)), None)
@@ -62,23 +62,26 @@ def represent(request: TssRequest) -> list[responses.Signature]:
     ]
 
 
-def signed(request: TssRequest, made: list[responses.Signature]) -> list[dict[str, str]]:
-    """What these signatures, as `represent` has them, were made for: an entry for each message or payload."""
-    rest = map(_signature, made)
-    readings = intent_of(request.intent).readings if made else ()
-    return [dict(each.signed([next(rest) for _ in each.items])) for each in readings]
+def signed(request: TssRequest, signatures: list[responses.Signature]) -> list[dict[str, str]]:
+    """Apply the signatures to the request's messages or payloads, and return one entry for each of them.
+
+    `signatures` is the result of `represent`.
+    """
+    remaining = map(_signature, signatures)
+    payloads = intent_of(request.intent).readings if signatures else ()
+    return [dict(payload.signed([next(remaining) for _ in payload.items])) for payload in payloads]
 
 
 def unfinished(request: TssRequest) -> str:
-    """The first PSBT, in Base64, that lacks signatures of this vault by another scheme; "" for none."""
+    """Return, in Base64, the first PSBT that still needs this vault's signatures of another scheme, or ""."""
     return next((each["psbt"] for each in signed(request, represent(request)) if "next_scheme" in each), "")
 
 
-def _signature(made: responses.Signature) -> Signature:
-    signature, public_key = bytes.fromhex(made["signature"]), bytes.fromhex(made["public_key"])
-    return Signature(signature, public_key, made.get("recovery_id", 0))
+def _signature(stored: responses.Signature) -> Signature:
+    signature, public_key = bytes.fromhex(stored["signature"]), bytes.fromhex(stored["public_key"])
+    return Signature(signature, public_key, stored.get("recovery_id", 0))
 
 
 def der(signature: bytes) -> bytes:
-    """r || s, 64 bytes, in the form that Bitcoin and X.509 want."""
+    """Encode a 64-byte ECDSA signature (r || s) in DER, as Bitcoin and X.509 require."""
     return encode_dss_signature(int.from_bytes(signature[:32], "big"), int.from_bytes(signature[32:], "big"))

@@ -1,4 +1,4 @@
-"""What may go into a slot of a session's mailbox (R22)."""
+"""Validation of an envelope before it is stored in a ceremony's mailbox (R22)."""
 
 from mpc.session import SessionContext
 from mpc.signing import Delivery, SigningContext
@@ -8,23 +8,23 @@ from wire.envelope import ROUND_MESSAGE, Envelope
 
 
 class NotItsOwn(ItemRefused):
-    """A message of somebody else, or of nobody. what: for the audit log."""
+    """The submitting node is not the envelope's sender, or did not sign it. `what` is for the audit log."""
 
-    def __init__(self, code: str, message: str, what: str) -> None:
+    def __init__(self, code: str, message: str, description: str) -> None:
         super().__init__(code, message)
-        self.what = what
+        self.what = description
 
 
 def check(context: SessionContext | SigningContext, index: int, envelope: Envelope) -> None:
-    """Whether the session takes this from participant `index`. Raises ItemRefused."""
-    # N04: whoever calls may hand in its own messages only.
+    """Raise ItemRefused unless the session accepts this envelope from participant `index`."""
+    # N04: a node may submit only its own messages.
     if envelope.sender != index:
         raise NotItsOwn(
             "foreign_sender",
             f"this node is not participant {envelope.sender}",
             f"a message of participant {envelope.sender}",
         )
-    # R22: only what verifies against the manifest is stored, which is what makes blame provable.
+    # R22: only messages that verify against the manifest are stored, which makes blame provable.
     if not envelope.verify(context.verify_key(index)):
         raise NotItsOwn(
             "bad_signature",

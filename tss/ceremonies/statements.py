@@ -1,4 +1,4 @@
-"""What holders sign about their share sets: erased (R26, R28), or abandoned, so that another may be made."""
+"""Holders' signed statements that they have erased a share (R26, R28) or abandoned a new share."""
 
 from django.db import IntegrityError, transaction
 
@@ -16,51 +16,53 @@ from wire.envelope import ROUND_MESSAGE
 
 
 def accept(*, node: Node, value: Json) -> None:
-    """Take a node's statement about a set that it was to hold; the first one of each kind stands.
+    """Verify and store a node's statement about its share of a set. Only the first of each kind is stored.
 
-    `abandoned` ends a ceremony that waits for the node: its set can never become final, so another attempt is
-    safe. Raises ItemRefused or WireError.
+    An `abandoned` statement ends a ceremony that waits for the node. The set can then never become final, so
+    another attempt is safe. Raises ItemRefused or WireError.
     """
     statement = set_statement.SetStatement.from_json(value)
     if statement.node_id != node.tss_node_id:
         raise ItemRefused("foreign_node", "the statement is another node's")
-    row = (
+    participant = (
         Participant.objects.select_related("ceremony__request")
         .filter(ceremony=statement.session_id.hex(), ceremony__changes_shares=True, node=node)
         .first()
     )
-    if row is None:
+    if participant is None:
         raise ItemRefused("unknown_session", "no ceremony with this session id gives this node a share")
-    ceremony = row.ceremony
+    ceremony = participant.ceremony
     context = context_of(ceremony)
-    if not statement.verify(context.verify_key(row.index)):
+    if not statement.verify(context.verify_key(participant.index)):
         raise ItemRefused("bad_signature", "the signature is not the holder's over this statement")
     request = ceremony.request
-    said = (statement.vault_id, statement.group_id, statement.epoch)
-    if said != (str(request.vault_id), str(request.target_group_id), context.epoch):
+    claimed = (statement.vault_id, statement.group_id, statement.epoch)
+    if claimed != (str(request.vault_id), str(request.target_group_id), context.epoch):
         raise ItemRefused("other_set", "vault, group and epoch are not the ceremony's")
     if SetStatement.objects.filter(ceremony=ceremony, node=node, state=statement.state).exists():
         return
     if statement.state == set_statement.ERASED:
-        _check_erased(ceremony, context.epoch, row.index in context.receiver_indices)
+        _check_erased(ceremony, context.epoch, participant.index in context.receiver_indices)
     else:
-        _check_abandoned(ceremony, row.index)
+        _check_abandoned(ceremony, participant.index)
     _keep(ceremony, node, statement)
     if statement.state == set_statement.ABANDONED:
-        words = f"{names_of(ceremony)[row.index]} abandoned its new share"
-        supervisor.give_up(ceremony, actor=Actor.of_node(node), reason=words, blamed=[row.index])
+        reason = f"{names_of(ceremony)[participant.index]} abandoned its new share"
+        supervisor.give_up(ceremony, actor=Actor.of_node(node), reason=reason, blamed=[participant.index])
 
 
 def _check_erased(ceremony: Ceremony, epoch: int, received: bool) -> None:
+    """Raise ItemRefused unless the node received a share and its set has been superseded."""
     if not received:
         raise ItemRefused("no_share", "this node dealt and received no share")
-    # R26: nothing is erased that no later set has taken the place of.
+    # R26: a share is erased only after a later set has replaced it.
     sets = ShareSet.objects.filter(group=ceremony.request.target_group_id)
-    own = sets.filter(ceremony=ceremony).first()
-    if own is not None:
-        superseded = own.superseded_at is not None or sets.filter(epoch__gt=epoch).exists()
+    share_set = sets.filter(ceremony=ceremony).first()
+    if share_set is not None:
+        superseded = share_set.superseded_at is not None or sets.filter(epoch__gt=epoch).exists()
     else:
-        # Left over from an attempt that failed: the certificate of any set of its epoch ends it.
+        # The share is left over from a failed attempt. Any certified set of the same or a later epoch
+        # supersedes it.
         superseded = sets.filter(epoch__gte=epoch).exists() or _retired(ceremony)
     if not superseded:
         raise ItemRefused("not_superseded", "no later share set has taken the place of this one")
@@ -71,6 +73,7 @@ def _retired(ceremony: Ceremony) -> bool:
 
 
 def _check_abandoned(ceremony: Ceremony, index: int) -> None:
+    """Raise ItemRefused if the participant has already signed that it activated the share."""
     activated = Message.objects.filter(
         ceremony=ceremony, type=ROUND_MESSAGE, round=ROUND_ACTIVATED, sender=index
     )
@@ -91,6 +94,6 @@ def _keep(ceremony: Ceremony, node: Node, statement: set_statement.SetStatement)
                 {"group": statement.group_id, "epoch": statement.epoch},
                 ceremony.request.organisation_id,
             )
-    except IntegrityError:  # the same node at the same moment
+    except IntegrityError:  # The same node submitted the statement concurrently.
         if not SetStatement.objects.filter(ceremony=ceremony, node=node, state=statement.state).exists():
             raise

@@ -1,7 +1,6 @@
-"""Ceremonies from outside: watch one, end it, fail it. The protocol itself runs on the nodes only.
+"""Ceremony supervision: timeouts, success and failure. The MPC protocol itself runs only on the nodes.
 
-The coordinator checks what everybody can check: the certificate against the request, and the public
-transcript for whom to blame.
+The coordinator checks only public data: the certificate against the request, and the transcript for blame.
 """
 
 import logging
@@ -37,11 +36,11 @@ from wire.fields import WireError
 logger = logging.getLogger(__name__)
 
 _DRIVER = Actor.system("driver")
-# How often a worker takes an overdue ceremony that it cannot handle before it gives up.
+# A worker tries this many times to handle an overdue ceremony that raises errors, and then fails it.
 _MAX_TRIES = 5
-# In which states a request can be when its certificate comes: all but the first where the last message of a
-# ceremony that had stalled came late (R26). A Failed one may not become open on its way, for its group may
-# have another open request by then.
+# A request can be in these states when its certificate arrives. Failed and Approved occur when the last
+# message of a stalled ceremony is late (R26). A Failed request must not pass through an open state, because
+# its group may have another open request by then.
 _COMPLETED_FROM = (State.RUNNING, State.FAILED, State.APPROVED)
 _SUCCEEDED: dict[str, object] = {
     "state": CeremonyState.SUCCEEDED,
@@ -53,14 +52,17 @@ _PAIRWISE = "DELETE FROM tss_message WHERE ceremony_id = %s AND recipient <> 0"
 
 
 def drive(session_id: str) -> datetime | None:
-    """Look at a ceremony: finish it with its certificate, fail it when it is overdue, or wait."""
+    """Complete the ceremony if it has all messages, or fail it if it was aborted or is overdue.
+
+    Returns the time of the next check if the ceremony is still waiting, else None.
+    """
     [ceremony] = Ceremony.objects.select_related("request__target_group").filter(pk=session_id)
     if ceremony.state not in rounds.LISTENING:
         return None
     try:
         return _drive(ceremony)
     except Exception:
-        # Rows that somebody spoilt, or a fault of ours: it is tried again, but no request hangs for ever.
+        # The cause is corrupt rows or a bug. The step is retried, but no request may hang forever.
         if clock.now() < ceremony.deadline or ceremony.looks < _MAX_TRIES:
             raise
         logger.exception("ceremony %s cannot be driven", session_id)
@@ -70,7 +72,7 @@ def drive(session_id: str) -> datetime | None:
 
 
 def _drive(ceremony: Ceremony) -> datetime | None:
-    # A web process may have died between storing a message and drawing its consequences.
+    # A web process may have died after storing a message and before advancing the round.
     if rounds.advance(ceremony) and not ceremony.changes_shares:
         (_conclude_erase if ceremony.protocol == KEY_PROOF else conclude_signing)(ceremony)
         return None
@@ -80,7 +82,7 @@ def _drive(ceremony: Ceremony) -> datetime | None:
         return None
     if ceremony.state == CeremonyState.STALLED:
         return None
-    # Past the point of no return leaving is only silence: the deadline ends the wait.
+    # After the point of no return, an abort counts only as silence, and the deadline ends the wait.
     verdict = blame.left(ceremony) if ceremony.round <= ROUND_PREPARED else None
     now = clock.now()
     due = next_check(ceremony)
@@ -88,7 +90,7 @@ def _drive(ceremony: Ceremony) -> datetime | None:
         return due
     verdict = verdict or blame.proven(ceremony)
     if verdict is None and clock.jumped(since=ceremony.progress_at):
-        # Nobody was silent for as long as it seems.
+        # The clock has jumped, so the participants were not silent for as long as it seems.
         return wait_again(ceremony, now)
     if verdict is None and now < ceremony.deadline and blame.all_prepared(ceremony):
         return ceremony.deadline
@@ -117,62 +119,63 @@ def _conclude_erase(ceremony: Ceremony) -> None:
 
 
 def conclude_signing(ceremony: Ceremony) -> None:
-    """`conclude_all` for one; raises what went wrong."""
+    """Conclude one signing ceremony as `conclude_all` does, and raise its error if there is one."""
     for fault in conclude_all([ceremony]).values():
         raise fault
 
 
 def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
-    """End signing ceremonies whose messages are all in: with signatures, or without and with a reason.
+    """Conclude signing ceremonies that have all their messages: store the signatures, or fail with a reason.
 
-    Returns what went wrong with one, by its id.
+    Returns the errors by session id.
     """
-    made: dict[Ceremony, tuple[Signature, ...]] = {}
-    broken: dict[str, ProtocolAbort] = {}
+    results: dict[Ceremony, tuple[Signature, ...]] = {}
+    aborts: dict[str, ProtocolAbort] = {}
     faults: dict[str, Exception] = {}
-    # In the order in which all lock their rows.
+    # All processes lock ceremony rows in this order, which prevents deadlocks.
     for each in sorted(ceremonies, key=lambda each: each.pk):
         try:
-            made[each] = signatures.combined(each)
+            results[each] = signatures.combined(each)
         except ProtocolAbort as error:
-            broken[each.pk] = error
+            aborts[each.pk] = error
         except REFUSALS as error:
             faults[each.pk] = error
 
     def step() -> None:
-        for ceremony, signed in made.items():
+        for ceremony, signed in results.items():
             request = ceremony.request
-            # Whatever ends the ceremony ends the request with it.
+            # Checking the request is enough, because anything that ends the ceremony also ends the request.
             if request.state == State.RUNNING and request.attempt == ceremony.attempt:
                 transition(
                     request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=partial(_keep, ceremony, signed)
                 )
-                told = voters_of(request)
-                waking.wake(told, letters.succeeded(ceremony.session_id, request, told))
+                voters = voters_of(request)
+                waking.wake(voters, letters.succeeded(ceremony.session_id, request, voters))
 
-    if requests := [each.request for each in made]:
+    if requests := [each.request for each in results]:
         with_all(requests, step, asking=list(chain.from_iterable(map(voters_queries, requests))))
     for ceremony in ceremonies:
-        if ceremony.pk in broken:
+        if ceremony.pk in aborts:
             try:
-                verdict = blame.broken(ceremony, broken[ceremony.pk])
+                verdict = blame.broken(ceremony, aborts[ceremony.pk])
                 judged(ceremony, verdict, actor=_DRIVER)
             except REFUSALS as error:
                 faults[ceremony.pk] = error
     return faults
 
 
-def _keep(ceremony: Ceremony, made: tuple[Signature, ...]) -> None:
+def _keep(ceremony: Ceremony, combined: tuple[Signature, ...]) -> None:
+    """Queue the writes that mark the ceremony as succeeded and store its signatures."""
     as_read = {"session_id": ceremony.session_id, "state": ceremony.state, "round": ceremony.round}
     alter(Ceremony, as_read, {**_SUCCEEDED, "finished_at": timezone.now()})
-    # Everybody has answered them, and ECDSA's are 50 kB a signature and signer.
+    # Pairwise messages are no longer needed, and those of ECDSA take 50 kB for each signature and signer.
     if Delivery.PAIRWISE in rounds.DELIVERIES[ceremony.protocol]:
         also(RawSql(_PAIRWISE, [ceremony.session_id]))
-    signatures.keep(ceremony.request, made)
+    signatures.keep(ceremony.request, combined)
 
 
 def judged(ceremony: Ceremony, verdict: blame.Verdict, *, actor: Actor) -> None:
-    """End a ceremony as the verdict says; see `fail`."""
+    """Fail a ceremony with the reason and the blame of a verdict. See `fail`."""
     fail(
         ceremony,
         actor=actor,
@@ -194,18 +197,21 @@ def fail(
     only_dealing: bool = False,
     final: bool = False,
 ) -> bool:
-    """End a ceremony and its request; whether this call did it, since the first reason stands.
+    """Fail a ceremony and its request, and retry automatically if that is safe.
 
-    reason: a sentence for people; blamed: indices of the participants at fault, if any can be named; proven:
-    what they signed proves it; accuser: whose word it is otherwise; only_dealing: they cannot deal, but would
-    receive; final: whatever the members hold, nothing can come of it here.
+    Returns False if nothing was changed; the first recorded reason is never overwritten. `reason` is shown to
+    users. `blamed` has the indices of the participants at fault, if any are known. `proven` means that their
+    signed messages prove the fault; otherwise `accuser` is the index of the accusing participant.
+    `only_dealing` means that the blamed nodes cannot deal but can receive shares. `final` means that the
+    coordinator can never use the result, whatever the participants hold.
 
-    R25: once all messages are in and good the members have the key, so only what publishes it may still fail
-    it. R26: once all shares are prepared the ceremony stalls, and what is missing can still complete it.
+    R25: once all messages are present and valid, the participants have the key, so only a `final` failure is
+        possible. R26: once all shares are prepared, the ceremony stalls instead, and the missing messages can
+        still complete it.
     """
-    ids = node_ids(ceremony, blamed)
+    blamed_ids = node_ids(ceremony, blamed)
     accused_by = "".join(node_ids(ceremony, [accuser])) if accuser else ""
-    failure = attempts.Failure(tuple(ids), proven=proven, accuser=accused_by)
+    failure = attempts.Failure(tuple(blamed_ids), proven=proven, accuser=accused_by)
 
     def step(fresh: TssRequest) -> bool:
         ceremony.refresh_from_db(fields=["state", "round"])
@@ -214,17 +220,17 @@ def fail(
         if not final and _is_certified(ceremony):
             return False
         stalled = not final and _may_be_activated(ceremony)
-        words = f"all shares are prepared; {reason}" if stalled else reason
-        after = NextAttempt(False)
+        full_reason = f"all shares are prepared; {reason}" if stalled else reason
+        retry = NextAttempt(False)
         if not final:
-            after = _next_attempt(fresh, ceremony, failure, stalled=stalled, only_dealing=only_dealing)
+            retry = _next_attempt(fresh, ceremony, failure, stalled=stalled, only_dealing=only_dealing)
 
         def rows() -> None:
             _end(
                 ceremony,
                 state=CeremonyState.STALLED if stalled else CeremonyState.FAILED,
-                reason=words[:500],
-                blamed_node_ids=ids,
+                reason=full_reason[:500],
+                blamed_node_ids=blamed_ids,
                 proven=proven,
                 accuser_node_id=accused_by,
             )
@@ -234,29 +240,32 @@ def fail(
             request=fresh,
             to=State.FAILED,
             actor=actor,
-            reason=words,
-            failed_node_ids=ids,
-            retryable=after.retryable,
+            reason=full_reason,
+            failed_node_ids=blamed_ids,
+            retryable=retry.retryable,
             rows=rows,
         )
-        if after.automatic:
-            members = ceremony.members.filter(node__tss_node_id__in=after.leaves_out).order_by("index")
+        if retry.automatic:
+            members = ceremony.members.filter(node__tss_node_id__in=retry.leaves_out).order_by("index")
             names = ", ".join(members.values_list("name", flat=True))
-            again = f"another attempt without {names}" if names else "another attempt"
-            transition(request=fresh, to=State.APPROVED, actor=Actor.system("retry"), reason=again)
+            retry_reason = f"another attempt without {names}" if names else "another attempt"
+            transition(request=fresh, to=State.APPROVED, actor=Actor.system("retry"), reason=retry_reason)
         return True
 
     return with_fresh(ceremony.request_id, step)
 
 
 def give_up(ceremony: Ceremony, *, actor: Actor, reason: str, blamed: Sequence[int]) -> None:
-    """What a participant will never activate cannot be completed: another attempt may follow (R26)."""
+    """Fail a ceremony for good, even if it is stalled, because a participant will never activate its share.
+
+    Another attempt may then follow (R26).
+    """
     fail(ceremony, actor=actor, reason=reason, blamed=blamed)
-    ids = node_ids(ceremony, blamed)
+    blamed_ids = node_ids(ceremony, blamed)
 
     def step(fresh: TssRequest) -> None:
-        # Not once all messages are in, among them one of whoever says that it gave up: then members may have
-        # the certificate.
+        # This does not apply once all messages are present, including that of the abandoning node, because
+        # participants may then have the certificate.
         stalled = Ceremony.objects.filter(
             pk=ceremony.pk, state=CeremonyState.STALLED, round__lt=ceremony.rounds
         )
@@ -264,17 +273,18 @@ def give_up(ceremony: Ceremony, *, actor: Actor, reason: str, blamed: Sequence[i
             return
         detail = {"session_id": ceremony.session_id, "reason": reason}
         note(request=fresh, kind="abandoned", actor=actor, detail=detail)
-        if stalled.update(state=CeremonyState.FAILED, reason=reason[:500], blamed_node_ids=ids) != 1:
+        if stalled.update(state=CeremonyState.FAILED, reason=reason[:500], blamed_node_ids=blamed_ids) != 1:
             raise Stale
-        after = _next_attempt(
-            fresh, ceremony, attempts.Failure(tuple(ids)), stalled=False, only_dealing=False
+        retry = _next_attempt(
+            fresh, ceremony, attempts.Failure(tuple(blamed_ids)), stalled=False, only_dealing=False
         )
-        TssRequest.objects.filter(pk=fresh.pk).update(retryable=after.retryable)
+        TssRequest.objects.filter(pk=fresh.pk).update(retryable=retry.retryable)
 
     with_fresh(ceremony.request_id, step)
 
 
 def _finish(ceremony: Ceremony, certificate: Certificate) -> None:
+    """Publish the certificate under the vault's lock, or fail the ceremony if there is a conflict."""
     step = partial(_succeed, ceremony, certificate)
     problem = with_fresh(ceremony.request_id, step, locks=vaults.holding_vault(ceremony.vault_id))
     if problem and not fail(ceremony, actor=_DRIVER, reason=problem, blamed=[], final=True):
@@ -283,7 +293,7 @@ def _finish(ceremony: Ceremony, certificate: Certificate) -> None:
 
 
 def _succeed(ceremony: Ceremony, certificate: Certificate, fresh: TssRequest) -> str:
-    """Publish the certificate with the transitions that it brings; or why that cannot be."""
+    """Publish the certificate and move the request to Succeeded. Return a conflict if any, else ""."""
     ceremony.refresh_from_db(fields=["state", "round"])
     if ceremony.state not in rounds.LISTENING:
         return ""
@@ -297,7 +307,7 @@ def _succeed(ceremony: Ceremony, certificate: Certificate, fresh: TssRequest) ->
 
     waking.wake_holders(fresh)
     if fresh.state not in _COMPLETED_FROM:
-        # Called off while it waited to be retried; its holders have completed it all the same.
+        # The request ended while it waited for a retry, but its holders completed the ceremony anyway.
         note(request=fresh, kind="completed_late", actor=_DRIVER, detail={"session_id": ceremony.session_id})
         rows()
         return ""
@@ -309,49 +319,52 @@ def _succeed(ceremony: Ceremony, certificate: Certificate, fresh: TssRequest) ->
 
 
 def _end(ceremony: Ceremony, **changes: object) -> None:
-    """End the ceremony as it was read. Raises Stale."""
-    # The round too: a message that completes one may come at this moment, and decides whether this stalls.
+    """End the ceremony by compare-and-swap. Raises `Stale` if its state or round has changed."""
+    # The round is compared too: a concurrent message may complete it, and that decides whether the ceremony
+    # stalls.
     as_read = {"session_id": ceremony.session_id, "state": ceremony.state, "round": ceremony.round}
     changes |= {"finished_at": timezone.now(), "look_at": None}
     if not Ceremony.objects.filter(**as_read).update(**changes):
         raise Stale
-    if ceremony.changes_shares:  # R24: others waited for it
+    if ceremony.changes_shares:  # R24: other requests of the vault may be waiting for this ceremony.
         jobs.ring_waiting(ceremony.vault_id)
 
 
 def _next_attempt(
-    request: TssRequest, ceremony: Ceremony, failure: attempts.Failure, **facts: bool
+    request: TssRequest, ceremony: Ceremony, failure: attempts.Failure, **options: bool
 ) -> NextAttempt:
     earlier = attempts.blamed_in(request.ceremonies.exclude(pk=ceremony.pk))
     try:
-        return attempts.outlook(request, ceremony, earlier.after(ceremony, failure), failure, **facts)
+        return attempts.outlook(request, ceremony, earlier.after(ceremony, failure), failure, **options)
     except (CanonicalError, WireError):
         return NextAttempt(False)
 
 
 def _may_be_activated(ceremony: Ceremony) -> bool:
+    """Return whether any participant may already have activated its new share (R26)."""
     try:
         return blame.all_prepared(ceremony)
     except (CanonicalError, WireError, MPCError, ShareSet.DoesNotExist):
-        # Rows that somebody spoilt prove nothing, so no other attempt takes the place of this one.
+        # Corrupt rows prove nothing, so no other attempt may replace this one.
         return ceremony.round > ROUND_PREPARED
 
 
 def _is_certified(ceremony: Ceremony) -> bool:
     try:
         return certificates.of_messages(ceremony) is not None
-    except (CanonicalError, WireError, MPCError, ShareSet.DoesNotExist):  # rows that somebody spoilt
+    except (CanonicalError, WireError, MPCError, ShareSet.DoesNotExist):  # The rows are corrupt.
         return False
 
 
 def _overdue(ceremony: Ceremony, now: datetime) -> blame.Verdict:
-    what = "reached its deadline" if now >= ceremony.deadline else "timed out"
+    """Return the verdict for a ceremony that timed out, which blames its silent participants."""
+    cause = "reached its deadline" if now >= ceremony.deadline else "timed out"
     silent = rounds.silent(ceremony)
     if not silent:
-        return blame.Verdict(f"{what}: the messages make no certificate", [])
+        return blame.Verdict(f"{cause}: the messages make no certificate", [])
     names = names_of(ceremony)
     waiting_for = ", ".join(names[index] for index in silent)
     if ceremony.round > ROUND_PREPARED:
         return blame.Verdict(f"waiting for {waiting_for} to activate", silent)
-    reason = f"{what} in round {ceremony.round + 1} of {ceremony.rounds} waiting for {waiting_for}"
+    reason = f"{cause} in round {ceremony.round + 1} of {ceremony.rounds} waiting for {waiting_for}"
     return blame.Verdict(reason, silent)

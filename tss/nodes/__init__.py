@@ -1,1 +1,1 @@
-"""What nodes call, what they are told, and what they say of themselves."""
+"""The node API: the endpoints through which signer nodes enrol, submit decisions and messages, and sync."""

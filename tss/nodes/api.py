@@ -1,6 +1,7 @@
-"""The HTTP edge of the node API: plain async views, so that a long poll holds no thread.
+"""HTTP views of the node API. They are plain async views, so that a long poll holds no thread.
 
-One thread hop authenticates, stores and reads; a poll that waits holds no thread and no database connection.
+Authentication, writes and reads happen in a single hop to a thread. A waiting poll holds no database
+connection.
 """
 
 import logging
@@ -26,19 +27,19 @@ logger = logging.getLogger(__name__)
 View: TypeAlias = Callable[[HttpRequest], Coroutine[Any, Any, HttpResponse]]
 
 
-def answering(work: Callable[[Call], dict[str, Any]]) -> View:
-    """The view of a call that `work` answers at once, in a thread."""
-    return _view(lambda call: in_thread(lambda: work(call)))
+def answering(handler: Callable[[Call], dict[str, Any]]) -> View:
+    """Return a view that runs `handler` in a thread and responds with its result as JSON."""
+    return _view(lambda node_request: in_thread(lambda: handler(node_request)))
 
 
-def _view(answer: Callable[[Call], Awaitable[dict[str, Any] | None]]) -> View:
+def _view(handler: Callable[[Call], Awaitable[dict[str, Any] | None]]) -> View:
     @csrf_exempt
     async def view(request: HttpRequest) -> HttpResponse:
         try:
-            said = await answer(read_call(request))
+            body = await handler(read_call(request))
         except ServiceError as error:
             return refusal(error)
-        return HttpResponse(status=HTTPStatus.NO_CONTENT) if said is None else JsonResponse(said)
+        return HttpResponse(status=HTTPStatus.NO_CONTENT) if body is None else JsonResponse(body)
 
     return view
 
@@ -47,74 +48,78 @@ def _view(answer: Callable[[Call], Awaitable[dict[str, Any] | None]]) -> View:
 _submit = Combined(calls.hand_in)
 
 
-async def _items(call: Call) -> dict[str, Any] | None:
-    answer = await _submit(call)
-    # A body goes out by itself, and would wake the node a second time.
-    return answer if answer["errors"] else None
+async def _items(request: Call) -> dict[str, Any] | None:
+    response = await _submit(request)
+    # The response has a body only for errors, because a body is sent separately and would wake the node
+    # twice.
+    return response if response["errors"] else None
 
 
-# A node that listens to its stream hands in what it has to say.
+# A node that listens to its event stream submits its decisions and messages here.
 items = _view(_items)
 
 
-async def _sync(call: Call) -> dict[str, Any]:
-    # Subscribed before the rows are read, so that no ring falls in between.
-    async with wakeups.subscribe(call.node_id) as doorbell:
-        stored = await in_thread(lambda: calls.sync(call))
-        news = await polling.wait(
+async def _sync(request: Call) -> dict[str, Any]:
+    # The subscription starts before the rows are read, so that no wake-up is missed.
+    async with wakeups.subscribe(request.node_id) as subscription:
+        stored = await in_thread(lambda: calls.sync(request))
+        response = await polling.wait(
             stored.news,
             lambda: inbox.read(stored.node, stored.ask, again=True),
-            caller=call.node_id,
-            doorbell=doorbell,
+            caller=request.node_id,
+            doorbell=subscription,
             wait_ms=stored.wait_ms,
         )
     return {
-        **news.answer(),
+        **response.answer(),
         "errors": stored.errors,
         "audit": stored.audit,
         "server_time": time.time_ns() // 1_000_000,
     }
 
 
-# A node hands in what it has and takes what there is, waiting for it when it asks to.
+# A node submits its items and fetches its updates here, and long-polls for them if it sets `wait_ms`.
 sync = _view(_sync)
 
 
 def read_call(request: HttpRequest) -> Call:
-    """The call with its authentication headers. Raises ServiceError 2002, 2022 (names the header) or 2006."""
+    """Parse a node's HTTP request and its authentication headers, without verifying the signature.
+
+    Raises ServiceError 2002 for a wrong method, 2022 for a bad header, or 2006 for an oversized body.
+    """
     if request.method != "POST":
         raise ServiceError(ErrorCode.METHOD_UNSUPPORTED, "only POST is supported here")
     return posted(request.path, request.headers, request.body)
 
 
 def posted(path: str, headers: Mapping[str, str], body: bytes) -> Call:
-    """As `read_call`."""
+    """Build a `Call` from the parts of a POST request. Raises ServiceError 2022 or 2006."""
     node_id = headers.get(node_request.NODE_HEADER, "")
-    moment = headers.get(node_request.TIME_HEADER, "")
+    timestamp = headers.get(node_request.TIME_HEADER, "")
     if not 0 < len(node_id) <= 64:
         raise _bad_header(node_request.NODE_HEADER)
-    # Eight bytes hold it, and int() stays cheap.
-    if not (moment.isascii() and moment.isdecimal() and len(moment) <= 16):
+    # Sixteen digits fit into eight bytes, and keep `int()` cheap.
+    if not (timestamp.isascii() and timestamp.isdecimal() and len(timestamp) <= 16):
         raise _bad_header(node_request.TIME_HEADER)
     try:
         signature = bytes.fromhex(headers.get(node_request.SIGNATURE_HEADER, ""))
     except ValueError:
         raise _bad_header(node_request.SIGNATURE_HEADER) from None
-    # config/asgi.py caps what is read at all; what arrives here is in memory.
+    # config/asgi.py limits how much is read at all. This body is already in memory.
     if len(body) > settings.MAX_BODY_BYTES:
         raise ServiceError(
             ErrorCode.INVALID, f"the body is larger than {settings.MAX_BODY_BYTES} bytes", "body"
         )
-    return Call(node_id, path, int(moment), signature, body)
+    return Call(node_id, path, int(timestamp), signature, body)
 
 
 def refusal(error: ServiceError) -> HttpResponse:
-    """The answer to a call that is refused as a whole."""
+    """Return the HTTP response for a node request that is refused as a whole."""
     return JsonResponse(refused(error), status=error.status)
 
 
 def refused(error: ServiceError) -> dict[str, Any]:
-    """What the answer says."""
+    """Log the error under a new error id, and return the JSON body that reports it."""
     error_id = uuid.uuid4().hex
     logger.info("node call refused: %s %s (%s)", int(error.code), error.message, error_id)
     body: dict[str, Any] = {

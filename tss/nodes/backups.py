@@ -1,6 +1,7 @@
-"""Which shares are in a backup, and when one was last proved: what the holders' nodes say of themselves.
+"""Backup status of shares, from the nodes' own reports of their backups and restore tests.
 
-A node signs it with its call like everything there. Pages and figures rest on it, no decision does.
+A report is signed only as part of the node's sync request. The dashboard and the metrics use it, but no
+security decision does.
 """
 
 import uuid
@@ -32,7 +33,7 @@ from wire.node_request import MAX_SKEW_MS
 
 @dataclass(frozen=True)
 class Act:
-    """sets: certificate hashes, hex."""
+    """A backup or a restore test. `sets` has the hex certificate hashes of the share sets that it covered."""
 
     time: datetime
     sets: tuple[str, ...]
@@ -40,15 +41,14 @@ class Act:
 
 @dataclass(frozen=True)
 class Report:
-    """backup: the newest file that the node wrote; drill: the last time that a copy of it was started from
-    one."""
+    """A node's report of its latest `backup` and its latest restore test (`drill`)."""
 
     backup: Act | None
     drill: Act | None
 
     @classmethod
     def take(cls, fields: Fields) -> "Report":
-        """Take `backups` from a call. Raises WireError."""
+        """Parse the `backups` field of a sync request. Raises WireError."""
         inner = Fields(fields.take("backups"), fields.path("backups"))
         report = cls(_act(inner, "backup"), _act(inner, "drill"))
         inner.end()
@@ -56,32 +56,32 @@ class Report:
 
 
 def keep(*, node: Node, report: Report) -> None:
-    """Note what is new in it."""
+    """Store the backups and restore tests in the report that are new, and write audit events for them."""
     if not (report.backup or report.drill) or not rationing.due((node.pk, "backups", report)):
         return
     with transaction.atomic():
-        for act, column in ((report.backup, "made_at"), (report.drill, "drilled_at")):
-            if act is not None and (sets := _news(node, act, column)):
+        for event, column in ((report.backup, "made_at"), (report.drill, "drilled_at")):
+            if event is not None and (sets := _news(node, event, column)):
                 for share_set in sets:
-                    # Who proves a backup has one.
-                    first = {"made_at": act.time, column: act.time}
+                    # A successful restore test implies that a backup exists.
+                    first = {"made_at": event.time, column: event.time}
                     ShareBackup.objects.update_or_create(
-                        share_set=share_set, node=node, defaults={column: act.time}, create_defaults=first
+                        share_set=share_set, node=node, defaults={column: event.time}, create_defaults=first
                     )
                 Actor.of_node(node).did(
-                    "node.backed_up" if act is report.backup else "node.drilled",
+                    "node.backed_up" if event is report.backup else "node.drilled",
                     f"node:{node.pk}",
                     {"sets": [each.certificate_hash for each in sets]},
                     node.organisation_id,
                 )
 
 
-def _news(node: Node, act: Act, column: str) -> list[ShareSet]:
-    """Sets of which this node has a share and says something that is not known."""
-    if act.time > timezone.now() + timedelta(milliseconds=MAX_SKEW_MS):
-        return []  # a clock that ran ahead must not make a backup look fresh for years
-    known = ShareBackup.objects.filter(node=node, **{f"{column}__gte": act.time}).values("share_set")
-    held = ShareSet.objects.filter(certificate_hash__in=act.sets, group__holders__node=node)
+def _news(node: Node, event: Act, column: str) -> list[ShareSet]:
+    """Return the node's share sets for which the event is newer than the time stored in `column`."""
+    if event.time > timezone.now() + timedelta(milliseconds=MAX_SKEW_MS):
+        return []  # A fast clock must not make a backup look fresh for years.
+    known = ShareBackup.objects.filter(node=node, **{f"{column}__gte": event.time}).values("share_set")
+    held = ShareSet.objects.filter(certificate_hash__in=event.sets, group__holders__node=node)
     return list(held.exclude(pk__in=known).distinct().order_by("pk"))
 
 
@@ -96,18 +96,18 @@ def _act(fields: Fields, name: str) -> Act | None:
     return Act(time, hashes)
 
 
-# what follows from it
-
-
 def recoverable() -> QuerySet[Group]:
-    """Groups of whose shares in use enough are in backups to give the key back."""
+    """Select the groups in use that have at least a threshold of their active shares in backups."""
     saved = Count("share_sets__backups", filter=Q(share_sets__active=True))
     return groups_in_use().annotate(saved=saved).filter(saved__gte=F("threshold"))
 
 
 def holders() -> QuerySet[Any]:
-    """Holders of shares in use. backed_up_at: when a backup of that share was made; drilled_at: when their
-    node last proved one; both None for never."""
+    """Select the holders of groups in use, annotated with `backed_up_at` and `drilled_at`.
+
+    These are the times of the active share's backup and of the node's last restore test, or None if there was
+    none.
+    """
     of_share = ShareBackup.objects.filter(
         node=OuterRef("node"), share_set__group=OuterRef("group"), share_set__active=True
     )
@@ -119,67 +119,69 @@ def holders() -> QuerySet[Any]:
 
 
 def newest(node_ids: Collection[str]) -> dict[str, datetime]:
-    """When each node made its newest backup, as far as it has told; without those that made none."""
+    """Return the time of each node's latest reported backup, by node id, omitting nodes without one."""
     rows = ShareBackup.objects.filter(node__in=node_ids).order_by("node")
     return dict(rows.values_list("node").annotate(Max("made_at")))
 
 
 def proved_at(vault: Vault) -> datetime | None:
-    """When so many holders of one share set had last proved their backups that these give the key back.
+    """Return the latest time since which a threshold of one share set's holders have passed a restore test.
 
-    Of any epoch: a Refresh leaves the key as it is.
+    Returns None if no set qualifies. A set of any epoch counts, because a Refresh does not change the key.
     """
     drilled = ShareBackup.objects.filter(share_set__group__vault=vault, drilled_at__isnull=False)
     rows = drilled.order_by("-drilled_at", "pk").values_list("share_set__certificate_hash", "drilled_at")
-    proved: Counter[str] = Counter()
-    # A vault may have had thousands of sets: the older ones are read only if the newest do not say it.
-    for each, time in chain[tuple[str, datetime | None]](rows[:MAX_PARTICIPANTS], rows[MAX_PARTICIPANTS:]):
-        proved[each] += 1
-        # One alone never gives a key back.
-        if proved[each] > 1 and proved[each] == _threshold(each):
+    tested: Counter[str] = Counter()
+    # A vault may have thousands of old sets. They are read only if the newest rows are not sufficient.
+    for certificate_hash, time in chain[tuple[str, datetime | None]](
+        rows[:MAX_PARTICIPANTS], rows[MAX_PARTICIPANTS:]
+    ):
+        tested[certificate_hash] += 1
+        # The threshold is at least two, so it need not be loaded for a single holder.
+        if tested[certificate_hash] > 1 and tested[certificate_hash] == _threshold(certificate_hash):
             return time
     return None
 
 
 @lru_cache(maxsize=4096)
 def _threshold(certificate_hash: str) -> int:
-    """Of a share set, which never changes."""
+    """Return the threshold of a share set. It never changes, so the result is cached."""
     manifest = ShareSet.objects.values_list("manifest", flat=True).get(certificate_hash=certificate_hash)
     return Manifest.parse(manifest.encode()).threshold
 
 
 def overdue(drilled_at: datetime | None) -> bool:
-    """Whether nobody can be sure any more that the node's backup opens (D06)."""
+    """Return whether a node's last restore test is missing or too old to trust its backup (D06)."""
     return drilled_at is None or drilled_at < drill_limit()
 
 
 def drill_limit() -> datetime:
-    """A drill before this moment is overdue."""
+    """Return the time before which a restore test counts as overdue."""
     return timezone.now() - timedelta(seconds=settings.QUORATE["DRILL_OVERDUE_S"])
 
 
 def overview(vault: Vault) -> VaultBackups:
-    """For the API: whose shares of which group are in a backup."""
+    """Return the API response that shows which shares of each group of the vault are in a backup."""
     members: defaultdict[uuid.UUID, list[HolderBackup]] = defaultdict(list)
-    for each in holders().filter(group__vault=vault).order_by("index"):
-        members[each.group_id].append(
+    for holder in holders().filter(group__vault=vault).order_by("index"):
+        members[holder.group_id].append(
             {
-                "tss_node_id": each.node_id,
-                "name": each.name,
-                "backup_timestamp": milliseconds(each.backed_up_at) if each.backed_up_at else None,
-                "drill_timestamp": milliseconds(each.drilled_at) if each.drilled_at else None,
-                "drill_overdue": overdue(each.drilled_at),
+                "tss_node_id": holder.node_id,
+                "name": holder.name,
+                "backup_timestamp": milliseconds(holder.backed_up_at) if holder.backed_up_at else None,
+                "drill_timestamp": milliseconds(holder.drilled_at) if holder.drilled_at else None,
+                "drill_overdue": overdue(holder.drilled_at),
             }
         )
-    enough = set(recoverable().filter(vault=vault).values_list("pk", flat=True))
+    recoverable_ids = set(recoverable().filter(vault=vault).values_list("pk", flat=True))
     groups: list[GroupBackups] = [
         {
             "key_share_holder_group_id": str(group.pk),
             "epoch": group.epoch,
             "threshold": group.threshold,
-            "recoverable": group.pk in enough,
+            "recoverable": group.pk in recoverable_ids,
             "key_share_holders": members[group.pk],
         }
         for group in groups_in_use().filter(vault=vault).order_by("created_at", "pk")
     ]
-    return {"recoverable": bool(enough), "groups": groups}
+    return {"recoverable": bool(recoverable_ids), "groups": groups}

@@ -1,4 +1,7 @@
-"""One call of a node, from authenticated bytes to rows and back. Runs in a worker thread."""
+"""Handlers of the node API, which authenticate a node's request, store its items and build the response.
+
+They are synchronous and run in a worker thread.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -36,22 +39,24 @@ from wire.identity import HolderCard
 from wire.limits import MAX_ITEMS, MAX_WAIT_MS
 from wire.node_request import MAX_PEERS, verify_request
 
-# What is wrong with the others stands in the log with the request or ceremony that it is about.
+# Denials of these items are audited here. Denials of other items are audited with their request or ceremony.
 _OTHER_ITEMS = ("statements", "audit.words")
 _DENIALS = ("bad_signature", "foreign_node", "foreign_key")
 _PRESENCE = timedelta(seconds=5)
 _Errors = list[dict[str, str]]
-# The items of a call, by kind; and the node that says them.
+# `_Items` has the items of a node's request by kind, and `_Said` pairs them with the submitting node.
 _Items = Mapping[str, Sequence[Json]]
 _Said = tuple[Node, _Items]
 _ENROLLED = CompiledQuery(lambda node: Node.objects.select_related("organisation").filter(pk=node))
-# Nodes that have called here; an id stands for its keys (R4).
+# This caches authenticated nodes by id. A node id is bound to its keys (R4), so the cached key stays valid.
 _CALLERS: dict[str, Node] = {}
 
 
 @dataclass(frozen=True)
 class Call:
-    """A call as it arrived. time: Unix milliseconds; signature: over the exact body."""
+    """A node's HTTP request before authentication. `time` is in Unix milliseconds; `signature` covers the
+    body.
+    """
 
     node_id: str
     path: str
@@ -62,7 +67,7 @@ class Call:
 
 @dataclass
 class SyncCall:
-    """A sync call whose items are stored, and the news for its node so far."""
+    """The result of a sync request after its items are stored, with the updates found for the node so far."""
 
     node: Node
     ask: inbox.Ask
@@ -72,10 +77,12 @@ class SyncCall:
     news: inbox.News
 
 
-def enrol(call: Call) -> dict[str, Json]:
-    """Enrol a node. Raises ServiceError: 2006 (card), 2023 (signature), 2025 (code)."""
+def enrol(request: Call) -> dict[str, Json]:
+    """Enrol a node. Raises ServiceError 2006 for a bad card, 2023 for a bad signature, or 2025 for a bad
+    code.
+    """
     try:
-        fields = Fields(parse_body(call), "body")
+        fields = Fields(parse_body(request), "body")
         code = fields.text("code", max_length=128)
         holder_card = fields.take("holder_card")
         card = HolderCard.from_json(holder_card, "body.holder_card")
@@ -83,14 +90,14 @@ def enrol(call: Call) -> dict[str, Json]:
         fields.end()
     except WireError as error:
         raise _malformed(error) from None
-    # Proof of possession: the call is signed by the very key that the card introduces (R4).
-    if card.node_id != call.node_id:
+    # Proof of possession: the request must be signed by the key on the submitted card (R4).
+    if card.node_id != request.node_id:
         raise _bad_signature()
-    _check_signature(call, card.signing_key)
+    _check_signature(request, card.signing_key)
     try:
         node = vaults.enrol_node(code=code, holder_card=holder_card, software=software)
     except ServiceError as error:
-        # Anybody can make a key and try codes, so these rows are rationed all together.
+        # Anybody can generate a key and try codes, so all these audit events share one throttle.
         if error.code is ErrorCode.FORBIDDEN and rationing.due("enrolment"):
             audit.record(
                 actor=f"node:{card.node_id}",
@@ -105,83 +112,86 @@ def enrol(call: Call) -> dict[str, Json]:
     }
 
 
-def authenticate(call: Call) -> Node:
-    """The enrolled node that signed the call. Raises ServiceError 2023, 2024."""
-    node = _enrolled(call.node_id)
+def authenticate(request: Call) -> Node:
+    """Verify the request's signature and return the enrolled node. Raises ServiceError 2023 or 2024."""
+    node = _enrolled(request.node_id)
     try:
-        _check_signature(call, bytes.fromhex(node.signing_key))
+        _check_signature(request, bytes.fromhex(node.signing_key))
     except ServiceError as error:
         _denied(node, "call", error.message)
         raise
-    _CALLERS[call.node_id] = node
+    _CALLERS[request.node_id] = node
     return node
 
 
 def _enrolled(node_id: str) -> Node:
-    """Raises ServiceError 2024."""
+    """Load the enrolled node with this id. Raises ServiceError 2024 if there is none."""
     node = next(iter(_ENROLLED(node=node_id)), None)
     if node is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "this node is not enrolled")
     return node
 
 
-def freeze(call: Call) -> dict[str, Json]:
-    """Stop a vault for the node's holder. Raises ServiceError as `sync`, and as tss.services.freeze."""
-    node = authenticate(call)
+def freeze(request: Call) -> dict[str, Json]:
+    """Freeze a vault for the node's holder. Raises ServiceError like `sync` and `tss.services.freeze`."""
+    node = authenticate(request)
     try:
-        fields = Fields(parse_body(call), "body")
-        word = Freeze.from_json(fields.take("freeze"), "body.freeze")
+        fields = Fields(parse_body(request), "body")
+        statement = Freeze.from_json(fields.take("freeze"), "body.freeze")
         fields.end()
     except WireError as error:
         raise _malformed(error) from None
-    services.freeze(actor=Actor.of_node(node), node=node, word=word)
+    services.freeze(actor=Actor.of_node(node), node=node, word=statement)
     return {}
 
 
-def anchor(call: Call) -> dict[str, Json]:
-    """How a vault of the node's organisation began: from there the node proves all the rest (R6).
+def anchor(request: Call) -> dict[str, Json]:
+    """Return the intent and certificate of a vault's first key, from which a node verifies all the rest (R6).
 
-    Raises ServiceError as `sync`; 2028 for a vault that is another's or has no key.
+    Raises ServiceError like `sync`, or 2028 if the vault has no key or belongs to another organisation.
     """
-    node = authenticate(call)
+    node = authenticate(request)
     try:
-        fields = Fields(parse_body(call), "body")
+        fields = Fields(parse_body(request), "body")
         vault_id = fields.identifier("vault_id")
         fields.end()
     except WireError as error:
         raise _malformed(error) from None
-    found = first_set(node, vault_id)
-    if found is None:
+    share_set = first_set(node, vault_id)
+    if share_set is None:
         raise ServiceError(ErrorCode.NOT_FOUND, "there is no such vault with a key")
-    return {"intent": found.ceremony.request.intent, "certificate": to_base64(bytes(found.certificate))}
+    return {
+        "intent": share_set.ceremony.request.intent,
+        "certificate": to_base64(bytes(share_set.certificate)),
+    }
 
 
-def peers(call: Call) -> dict[str, Json]:
-    """The cards of the nodes that this one may meet, for its operator to compare (R5).
+def peers(request: Call) -> dict[str, Json]:
+    """Return the cards of the node's possible peers, so that its operator can compare fingerprints (R5).
 
-    Raises ServiceError as `sync`.
+    Raises ServiceError like `sync`.
     """
-    node = authenticate(call)
+    node = authenticate(request)
     try:
-        Fields(parse_body(call), "body").end()
+        Fields(parse_body(request), "body").end()
     except WireError as error:
         raise _malformed(error) from None
     rows = [row for row in selectors.peers(node=node)[:MAX_PEERS] if can_read(node, row.holder_card)]
     return {"peers": [{"name": row.name, "holder_card": row.holder_card} for row in rows]}
 
 
-def sync(call: Call) -> SyncCall:
-    """Store what the node hands in, each item by itself, and read what there is for it.
+def sync(request: Call) -> SyncCall:
+    """Store the items that the node submits, each independently, and read the updates for the node.
 
-    Raises ServiceError: 2024 for an unknown node, 2023 for a bad signature, 2006 for a malformed call.
+    Raises ServiceError 2024 for an unknown node, 2023 for a bad signature, or 2006 for a malformed request.
     """
-    node = authenticate(call)
+    node = authenticate(request)
     try:
-        fields = Fields(parse_body(call), "body")
+        fields = Fields(parse_body(request), "body")
         software = fields.text("software", max_length=32)
         wait_ms = fields.integer("wait_ms", high=MAX_WAIT_MS)
-        ask = inbox.Ask.take(fields)
-        watch = witnessing.Watch.take(fields)
+        cursor = inbox.Ask.take(fields)
+        audit_cursor = witnessing.Watch.take(fields)
         report = backups.Report.take(fields)
         items = {name: fields.list(name, max_length=limit) for name, limit in MAX_ITEMS.items()}
         fields.end()
@@ -189,57 +199,63 @@ def sync(call: Call) -> SyncCall:
         raise _malformed(error) from None
     with log_context.about(node_id=node.tss_node_id):
         backups.keep(node=node, report=report)
-        return _exchange(node, ask, watch, software, wait_ms, items)
+        return _exchange(node, cursor, audit_cursor, software, wait_ms, items)
 
 
-def listen(call: Call) -> None:
-    """Check who wants to listen. Raises ServiceError as `sync`."""
-    authenticate(call)
+def listen(request: Call) -> None:
+    """Authenticate and validate a request to open the event stream. Raises ServiceError like `sync`."""
+    authenticate(request)
     try:
-        Fields(parse_body(call), "body").end()
+        Fields(parse_body(request), "body").end()
     except WireError as error:
         raise _malformed(error) from None
 
 
-def hand_in(calls: Sequence[Call]) -> list[dict[str, Json] | Exception]:
-    """Store what others wait for, and read nothing for the nodes, which hear the rest in their streams.
+def hand_in(requests: Sequence[Call]) -> list[dict[str, Json] | Exception]:
+    """Store the decisions and messages of several concurrent node requests as one batch.
 
-    Several speak at the same time, for they hear at the same time. Gives for each call its answer, or a
-    ServiceError as of `sync`.
+    No updates are read, because these nodes receive them through their event streams. Returns for each
+    request its response body, or a ServiceError like those of `sync`.
     """
-    answers: dict[int, dict[str, Json] | Exception] = {}
-    said: dict[int, _Said] = {}
-    for place, call in enumerate(calls):
+    responses: dict[int, dict[str, Json] | Exception] = {}
+    submissions: dict[int, _Said] = {}
+    for index, request in enumerate(requests):
         try:
-            said[place] = _known(call) or authenticate(call), _items_of(call)
+            submissions[index] = _known(request) or authenticate(request), _items_of(request)
         except ServiceError as error:
-            answers[place] = error
-    decided, stored = _decisions(list(said.values())), _messages(list(said.values()))
-    for (place, (node, items)), first, second in zip(said.items(), decided, stored, strict=True):
+            responses[index] = error
+    decision_errors, message_errors = (
+        _decisions(list(submissions.values())),
+        _messages(list(submissions.values())),
+    )
+    for (index, (node, items)), first, second in zip(
+        submissions.items(), decision_errors, message_errors, strict=True
+    ):
         errors = first + second
         try:
-            # Rows of a node keep it enrolled; without them it may be gone, with a database that went back.
+            # An accepted item proves that the node is still enrolled. Without one, the cached node may have
+            # disappeared in a database restore.
             if len(errors) == len(items["decisions"]) + len(items["messages"]):
                 _enrolled(node.pk)
-            answers[place] = {"errors": list[Json](errors)}
+            responses[index] = {"errors": list[Json](errors)}
         except ServiceError as error:
-            answers[place] = error
-    return [answers[place] for place in range(len(calls))]
+            responses[index] = error
+    return [responses[index] for index in range(len(requests))]
 
 
-def _known(call: Call) -> Node | None:
-    """The node that has signed the call, if it has called before."""
-    with suppress(ServiceError):  # said once its row is read
-        if node := _CALLERS.get(call.node_id):
-            _check_signature(call, bytes.fromhex(node.signing_key))
+def _known(request: Call) -> Node | None:
+    """Return the node if it is cached and has signed the request, else None."""
+    with suppress(ServiceError):  # `authenticate` reports the error after it has loaded the node.
+        if node := _CALLERS.get(request.node_id):
+            _check_signature(request, bytes.fromhex(node.signing_key))
             return node
     return None
 
 
-def _items_of(call: Call) -> _Items:
-    """Raises ServiceError."""
+def _items_of(request: Call) -> _Items:
+    """Parse the decisions, messages and early messages of an `items` request. Raises ServiceError 2006."""
     try:
-        fields = Fields(parse_body(call), "body")
+        fields = Fields(parse_body(request), "body")
         items = {name: fields.list(name, max_length=MAX_ITEMS[name]) for name in ("decisions", "messages")}
         items["early"] = _early(fields, len(items["decisions"]))
         fields.end()
@@ -249,16 +265,20 @@ def _items_of(call: Call) -> _Items:
 
 
 def _early(fields: Fields, decisions: int) -> list[str]:
-    """What comes with each decision, as its row has it; nothing of what no row takes. Raises WireError."""
+    """Return each decision's early messages in the format of `Approval.early`, or "" if they cannot be
+    stored.
+
+    Raises WireError.
+    """
     if not fields.has("early"):
         return [""] * decisions
-    given = fields.list("early", max_length=decisions)
-    if len(given) != decisions:
+    lists = fields.list("early", max_length=decisions)
+    if len(lists) != decisions:
         raise WireError(fields.path("early"), "must have a list for each decision")
-    for position, each in enumerate(given):
-        if not isinstance(each, list) or not all(isinstance(text, str) for text in each):
+    for position, entry in enumerate(lists):
+        if not isinstance(entry, list) or not all(isinstance(text, str) for text in entry):
             raise WireError(f"{fields.path('early')}[{position}]", "must be a list of texts")
-    texts = [" ".join(each) for each in given]
+    texts = [" ".join(entry) for entry in lists]
     return [
         text if len(text) <= MAX_EARLY and text.isascii() and text.isprintable() else "" for text in texts
     ]
@@ -266,37 +286,43 @@ def _early(fields: Fields, decisions: int) -> list[str]:
 
 def _exchange(
     node: Node,
-    ask: inbox.Ask,
-    watch: witnessing.Watch,
+    cursor: inbox.Ask,
+    audit_cursor: witnessing.Watch,
     software: str,
     wait_ms: int,
     items: dict[str, Sequence[Json]],
 ) -> SyncCall:
+    """Store the items of a sync request, check the node's reported epochs, and read its updates."""
     seen(node, software)
     errors = _stored(node, items)
-    errors += _each("audit.words", watch.words, lambda item: witnessing.accept(node=node, value=item))
+    errors += _each("audit.words", audit_cursor.words, lambda item: witnessing.accept(node=node, value=item))
     _note_denials(node, errors)
-    # A store that has not changed has nothing new to compare, but somebody may have gone back to an old dump.
-    if rationing.due((node.pk, "epochs"), frozenset(ask.epochs.items())):
-        reconcile.compare(node, ask.epochs)
-    return SyncCall(node, ask, wait_ms, errors, witnessing.next_for(node, watch), inbox.read(node, ask))
+    # Unchanged epochs are still compared occasionally, because the database may have been restored from a
+    # dump.
+    if rationing.due((node.pk, "epochs"), frozenset(cursor.epochs.items())):
+        reconcile.compare(node, cursor.epochs)
+    return SyncCall(
+        node, cursor, wait_ms, errors, witnessing.next_for(node, audit_cursor), inbox.read(node, cursor)
+    )
 
 
 def _stored(node: Node, items: Mapping[str, Sequence[Json]]) -> list[dict[str, str]]:
-    """Take the items of a call, by kind; what is wrong with some."""
-    takers: dict[str, Callable[[Json], None]] = {
+    """Process all items of a sync request, and return the errors of those that were refused."""
+    first_handlers: dict[str, Callable[[Json], None]] = {
         "refusals": lambda item: decisions.refuse(node=node, value=item),
-        # Before the messages: they would end the ceremony that the evidence is about.
+        # Evidence is processed before the messages, which could end the ceremony that the evidence is about.
         "evidence": lambda item: evidence.accept(node=node, value=item),
     }
     [errors] = _decisions([(node, items)])
-    errors += [error for name, take in takers.items() for error in _each(name, items[name], take)]
+    errors += [error for name, accept in first_handlers.items() for error in _each(name, items[name], accept)]
     errors += _messages([(node, items)])[0]
-    last: dict[str, Callable[[Json], None]] = {
+    last_handlers: dict[str, Callable[[Json], None]] = {
         "statements": lambda item: statements.accept(node=node, value=item),
         "cards": lambda item: cards.publish(node=node, value=item),
     }
-    return errors + [error for name, take in last.items() for error in _each(name, items[name], take)]
+    return errors + [
+        error for name, accept in last_handlers.items() for error in _each(name, items[name], accept)
+    ]
 
 
 def _note_denials(node: Node, errors: Sequence[dict[str, str]]) -> None:
@@ -305,50 +331,58 @@ def _note_denials(node: Node, errors: Sequence[dict[str, str]]) -> None:
             _denied(node, error["item"].partition("[")[0], error["message"])
 
 
-def _each(name: str, items: Sequence[Json], take: Callable[[Json], None]) -> list[dict[str, str]]:
-    """Take each item; what is wrong with one does not stop the others."""
+def _each(name: str, items: Sequence[Json], accept: Callable[[Json], None]) -> list[dict[str, str]]:
+    """Call `accept` for each item, and return the errors. A refused item does not stop the others."""
     errors = []
     for position, item in enumerate(items):
         try:
-            take(item)
+            accept(item)
         except REFUSALS as error:
             errors.append(_wrong(name, position, error))
     return errors
 
 
-def _decisions(said: Sequence[_Said]) -> list[_Errors]:
-    """As `_each`, for all decisions of several nodes at once; the errors of each node."""
-    values = [(place, value) for place, (_, items) in enumerate(said) for value in items["decisions"]]
-    early = [text for _, items in said for text in items.get("early", [""] * len(items["decisions"]))]
-    wrong = decisions.take([(said[place][0], value) for place, value in values], early)
-    return _by_node("decisions", [place for place, _ in values], wrong, len(said))
+def _decisions(submissions: Sequence[_Said]) -> list[_Errors]:
+    """Process the decisions of several nodes as one batch, and return the errors of each node."""
+    values = [(index, value) for index, (_, items) in enumerate(submissions) for value in items["decisions"]]
+    early = [text for _, items in submissions for text in items.get("early", [""] * len(items["decisions"]))]
+    failures = decisions.take([(submissions[index][0], value) for index, value in values], early)
+    return _by_node("decisions", [index for index, _ in values], failures, len(submissions))
 
 
-def _messages(said: Sequence[_Said]) -> list[_Errors]:
-    """The same for their messages."""
-    places, envelopes = list[int](), dict[int, bytes]()
-    wrong: dict[int, Exception] = {}
-    for place, (_, items) in enumerate(said):
+def _messages(submissions: Sequence[_Said]) -> list[_Errors]:
+    """Process the ceremony messages of several nodes as one batch, and return the errors of each node."""
+    node_indices, envelopes = list[int](), dict[int, bytes]()
+    failures: dict[int, Exception] = {}
+    for index, (_, items) in enumerate(submissions):
         for item in items["messages"]:
             try:
-                envelopes[len(places)] = _envelope(item)
+                envelopes[len(node_indices)] = _envelope(item)
             except ItemRefused as error:
-                wrong[len(places)] = error
-            places.append(place)
+                failures[len(node_indices)] = error
+            node_indices.append(index)
     numbers = list(envelopes)
-    refused = mailbox.take([(said[places[number]][0], data) for number, data in envelopes.items()])
-    wrong |= {numbers[each]: error for each, error in refused.items()}
-    return _by_node("messages", places, wrong, len(said))
+    refused = mailbox.take(
+        [(submissions[node_indices[number]][0], data) for number, data in envelopes.items()]
+    )
+    failures |= {numbers[position]: error for position, error in refused.items()}
+    return _by_node("messages", node_indices, failures, len(submissions))
 
 
-def _by_node(name: str, places: Sequence[int], wrong: Mapping[int, Exception], nodes: int) -> list[_Errors]:
-    """places: of the node that each item is from; wrong: by the item's number."""
+def _by_node(
+    name: str, node_indices: Sequence[int], failures: Mapping[int, Exception], nodes: int
+) -> list[_Errors]:
+    """Split the errors of a batch into one list for each node.
+
+    `node_indices` has the index of the submitting node for each item. `failures` has the errors by item
+    number.
+    """
     errors: list[_Errors] = [[] for _ in range(nodes)]
     positions = [0] * nodes
-    for number, place in enumerate(places):
-        if number in wrong:
-            errors[place].append(_wrong(name, positions[place], wrong[number]))
-        positions[place] += 1
+    for number, index in enumerate(node_indices):
+        if number in failures:
+            errors[index].append(_wrong(name, positions[index], failures[number]))
+        positions[index] += 1
     return errors
 
 
@@ -370,37 +404,37 @@ def _envelope(item: Json) -> bytes:
     return from_base64(item)
 
 
-def parse_body(call: Call) -> Json:
-    """The call's JSON. Raises ServiceError 2006."""
+def parse_body(request: Call) -> Json:
+    """Parse the request's JSON body. Raises ServiceError 2006."""
     try:
-        return parse_json(call.body, max_bytes=settings.MAX_BODY_BYTES)
+        return parse_json(request.body, max_bytes=settings.MAX_BODY_BYTES)
     except CanonicalError as error:
         raise invalid(error.field or "body", error.message) from None
 
 
-def _check_signature(call: Call, verify_key: bytes) -> None:
+def _check_signature(request: Call, verify_key: bytes) -> None:
     valid = verify_request(
         verify_key,
-        node_id=call.node_id,
+        node_id=request.node_id,
         method="POST",
-        path=call.path,
-        time=call.time,
-        body=call.body,
-        signature=call.signature,
+        path=request.path,
+        time=request.time,
+        body=request.body,
+        signature=request.signature,
         now=milliseconds(timezone.now()),
     )
     if not valid:
         raise _bad_signature()
 
 
-def _denied(node: Node, what: str, reason: str) -> None:
-    """Write a denial; rationed, since a node id is public and anybody can call in its name."""
-    if rationing.due((node.pk, "denied", what)):
+def _denied(node: Node, item_kind: str, reason: str) -> None:
+    """Write an audit event for a denial. It is throttled, because anybody can use a node's public id."""
+    if rationing.due((node.pk, "denied", item_kind)):
         audit.record(
             actor=f"node:{node.tss_node_id}",
             act="node.denied",
             subject=f"node:{node.tss_node_id}",
-            detail={"what": what, "reason": reason},
+            detail={"what": item_kind, "reason": reason},
             organisation_id=str(node.organisation_id) if node.organisation_id else "",
         )
 
@@ -416,7 +450,7 @@ def _bad_signature() -> ServiceError:
 
 
 def seen(node: Node, software: str) -> None:
-    """Write down that the node has called; not every time."""
+    """Record the node's software version and the time of its request, at most once every few seconds."""
     now = timezone.now()
     if node.software == software and node.last_seen_at and abs(now - node.last_seen_at) < _PRESENCE:
         return

@@ -1,4 +1,4 @@
-"""A node's new card, and the requests whose rosters it makes out of date (R7)."""
+"""Updates of a node's holder card, which invalidate requests whose rosters list the old card (R7)."""
 
 from django.db import transaction
 
@@ -12,13 +12,13 @@ from wire.identity import HolderCard
 
 
 def publish(*, node: Node, value: Json) -> None:
-    """Take the node's new card; requests that would give it a share under the old one end.
+    """Store the node's new card, and end the waiting requests that would give it a share under the old card.
 
-    Raises WireError, or ServiceError as `vaults.publish_card`.
+    Raises WireError, or ServiceError like `vaults.publish_card`.
     """
     card = HolderCard.from_json(value, "card")
     with transaction.atomic():
         vaults.publish_card(node=node, card=card)
-        asking = TssRequest.objects.filter(voters__node=node, state__in=STOPPABLE).values("vault")
-        for vault in Vault.objects.filter(pk__in=asking).order_by("pk"):
+        vault_ids = TssRequest.objects.filter(voters__node=node, state__in=STOPPABLE).values("vault")
+        for vault in Vault.objects.filter(pk__in=vault_ids).order_by("pk"):
             services.recheck(vault)

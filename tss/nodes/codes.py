@@ -1,4 +1,7 @@
-"""Codes that holders typed on a page, on their way to their nodes (R33): in memory, for a minute, once."""
+"""Relay for confirmation codes that holders type into the dashboard for their nodes (R33).
+
+A code is held only in Redis or in process memory, expires after a minute, and is delivered once.
+"""
 
 import json
 import threading
@@ -19,40 +22,41 @@ _KEEP_S = 60
 _PREFIX = "quorate:code:"
 _SOCKET_TIMEOUT_S = 1.0
 _lock = threading.Lock()
-# Where one process is the whole site. Node id -> until when, and what `take` returns.
+# This replaces Redis when the coordinator is a single process. It maps node ids to an expiry time and a JSON
+# text.
 _here: dict[str, tuple[float, str]] = {}
 
 
 def hand_over(node: Node, digest: str, code: str, vote: PasskeyApproval | None = None) -> None:
-    """Give the node a code when it asks next; the last one counts.
+    """Store a code for the node's next sync request, replacing any earlier code, and wake the node.
 
-    vote: by a passkey that only the node can judge. Raises ServiceError 500: try again.
+    `vote` is a passkey vote that only the node can verify. Raises ServiceError 500 if Redis is unavailable.
     """
-    said = json.dumps({"digest": digest, "code": code, "vote": vote.to_json() if vote else None})
+    payload = json.dumps({"digest": digest, "code": code, "vote": vote.to_json() if vote else None})
     if settings.QUORATE["WAKEUPS"] == "redis":
         try:
-            _redis(settings.QUORATE["REDIS_URL"]).set(f"{_PREFIX}{node.pk}", said, ex=_KEEP_S)
+            _redis(settings.QUORATE["REDIS_URL"]).set(f"{_PREFIX}{node.pk}", payload, ex=_KEEP_S)
         except RedisError:
-            # Without a trace: it would have the code in it.
+            # The original exception is dropped, because its traceback would contain the code.
             raise ServiceError(ErrorCode.INTERNAL, "the code could not be passed on: try again") from None
     else:
         with _lock:
-            _here[node.pk] = time.monotonic() + _KEEP_S, said
+            _here[node.pk] = time.monotonic() + _KEEP_S, payload
     wakeups.notify([node.pk])
 
 
 def take(node: Node) -> dict[str, Any] | None:
-    """What there is for the node, digest, code and vote; then it is nowhere else."""
+    """Remove and return the digest, code and vote that wait for the node, or None if there are none."""
     if settings.QUORATE["WAKEUPS"] == "redis":
         try:
-            said = _redis(settings.QUORATE["REDIS_URL"]).getdel(f"{_PREFIX}{node.pk}")
+            payload = _redis(settings.QUORATE["REDIS_URL"]).getdel(f"{_PREFIX}{node.pk}")
         except RedisError:
             return None
     else:
         with _lock:
-            until, said = _here.pop(node.pk, (0.0, ""))
-        said = said if time.monotonic() < until else ""
-    return json.loads(said) if said else None
+            until, payload = _here.pop(node.pk, (0.0, ""))
+        payload = payload if time.monotonic() < until else ""
+    return json.loads(payload) if payload else None
 
 
 @lru_cache(maxsize=1)

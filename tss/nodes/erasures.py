@@ -1,7 +1,7 @@
 """Delivery of completed Erase requests to the nodes that still report shares of the erased group (R16).
 
 A node stops reporting a group once it has verified the Erase. A node that was offline, upgraded late or
-restored from an older backup therefore receives the Erase with its next call.
+restored from an older backup therefore receives the Erase with its next sync request.
 """
 
 from collections.abc import Mapping
@@ -20,7 +20,7 @@ from vaults.selectors import parse_id
 from wire.limits import MAX_EPOCHS
 from wire.set_statement import ERASED
 
-# Every sync call asks this. The table has one row for each Erase, so the query is cheap.
+# This query runs in every sync request. The table has one row for each Erase, so the query is cheap.
 _CURRENT = CompiledQuery(
     lambda node, groups, now: (
         Erasure.objects.filter(valid_until__gt=now)
@@ -41,11 +41,11 @@ def query(node: Node, epochs: Mapping[str, int]) -> BoundQuery:
 
 def news(node: Node, epochs: Mapping[str, int], current: BoundQuery) -> list[dict[str, Any]]:
     """Return the newest Erase of each group whose shares the node still uses; repeat it once a minute."""
-    found: list[dict[str, Any]] = []
+    erasures: list[dict[str, Any]] = []
     for group_id, pk in dict(current()).items():
         # A node that reports as many groups as it may could hold shares of more.
         may_hold = str(group_id) in epochs or len(epochs) >= MAX_EPOCHS
-        if not (may_hold and can_erase(node)) or len(found) == _MAX_PER_RESPONSE:
+        if not (may_hold and can_erase(node)) or len(erasures) == _MAX_PER_RESPONSE:
             continue
         if not rationing.due((node.pk, "erasure", pk)):
             continue
@@ -53,8 +53,8 @@ def news(node: Node, epochs: Mapping[str, int], current: BoundQuery) -> list[dic
         sets = ShareSet.objects.filter(group=group_id, ceremony__members__node=node)
         erased = SetStatement.objects.filter(node=node, state=ERASED, ceremony__share_set__group=group_id)
         if sets.exists() and (str(group_id) in epochs or erased.count() < sets.count()):
-            found.append(_shown(Erasure.objects.select_related("request").get(pk=pk)))
-    return found
+            erasures.append(_shown(Erasure.objects.select_related("request").get(pk=pk)))
+    return erasures
 
 
 def of_holder(node: Node, vault: Vault) -> list[dict[str, Any]]:
@@ -64,7 +64,7 @@ def of_holder(node: Node, vault: Vault) -> list[dict[str, Any]]:
     """
     groups = ShareSet.objects.filter(group__vault=vault, ceremony__members__node=node).values("group")
     current = Erasure.objects.filter(group__in=groups, valid_until__gt=timezone.now())
-    return [_shown(each) for each in current.select_related("request").order_by("pk")]
+    return [_shown(erasure) for erasure in current.select_related("request").order_by("pk")]
 
 
 def _shown(erasure: Erasure) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Nodes compare what they know to have succeeded with these rows, and hand in what is lacking here."""
+"""The history endpoint, through which nodes upload successful requests that a restored database has lost."""
 
 import logging
 
@@ -14,14 +14,15 @@ from wire.limits import MAX_DIGESTS, MAX_PAST
 logger = logging.getLogger(__name__)
 
 
-def compare(call: Call) -> dict[str, Json]:
-    """Take back what is proved of `requests`; `lacking` are those of `digests` that these rows still lack.
+def compare(node_request: Call) -> dict[str, Json]:
+    """Restore the uploaded `requests` that verify, and return which of the node's `digests` are still
+    missing.
 
-    Raises ServiceError as tss.nodes.calls.sync.
+    Raises ServiceError like `tss.nodes.calls.sync`.
     """
-    node = authenticate(call)
+    node = authenticate(node_request)
     try:
-        fields = Fields(parse_body(call), "body")
+        fields = Fields(parse_body(node_request), "body")
         digests = fields.hexes("digests", 32, max_length=MAX_DIGESTS)
         requests = fields.list("requests", max_length=MAX_PAST)
         fields.end()
@@ -31,18 +32,19 @@ def compare(call: Call) -> dict[str, Json]:
     for position, value in enumerate(requests):
         if refused := _take(node, value):
             errors.append({"item": f"requests[{position}]", "code": refused.code, "message": refused.message})
-    lacking: list[Json] = [each.hex() for each in digests if not taking_back.is_known(each.hex())]
+    lacking: list[Json] = [digest.hex() for digest in digests if not taking_back.is_known(digest.hex())]
     return {"lacking": lacking, "errors": errors}
 
 
 def _take(node: Node, value: Json) -> ItemRefused | None:
+    """Verify and restore one uploaded request. Return the reason if it is refused, else None."""
     try:
         taking_back.take_back(node=node, past=proof.read(value))
     except ItemRefused as error:
         refused = error
     except (WireError, CanonicalError) as error:
         refused = ItemRefused("malformed", str(error))
-    except Exception:  # a fault of ours must not keep the others from coming back
+    except Exception:  # A bug must not prevent the other requests from being restored.
         logger.exception("a past request could not be taken back")
         return ItemRefused("internal", "the site's log says why")
     else:

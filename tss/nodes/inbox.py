@@ -1,6 +1,7 @@
-"""What a node is told: open requests, ceremonies to join, complete rounds, and what has ended.
+"""The response to a node's sync request: new requests, ceremonies to join, complete rounds and what has
+ended.
 
-Everything is read from rows each time, so an answer that was lost is simply given again.
+Everything is read from the database each time, so a lost response is simply built again.
 """
 
 import uuid
@@ -43,12 +44,13 @@ from wire.software import version_of
 _MAX_EPOCH = 2**32 - 1
 _MAX_REQUESTS = 20
 _POLICY_STATEMENTS_SINCE = (0, 3, 0)
-# Of envelopes and of documents in one answer, before base64: a node that is far behind asks again.
+# This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
+# again.
 _MAX_ANSWER_BYTES = 8 << 20
 
 
 def _of_others(ceremony: Any, round: Any, index: Any) -> "QuerySet[Message, Any]":
-    """The envelopes of a round for a participant, and not its own."""
+    """Select the envelopes of a round that other participants sent to participant `index` or to all."""
     slots = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, round=round)
     others = slots.filter(recipient__in=[0, index]).exclude(sender=index)
     return others.order_by("sender").values_list("envelope", flat=True)
@@ -58,7 +60,7 @@ def _place(model: type[Voter | Participant], **where: Any) -> Subquery:
     return Subquery(model.objects.filter(**where).values("pk"))
 
 
-# Asked with every call, and again whenever a waiting one is woken.
+# These queries run in every sync request, and again whenever a waiting request is woken.
 _ROUND = CompiledQuery(_of_others)
 _AWAITING = CompiledQuery(
     lambda node, known, now: (
@@ -69,8 +71,8 @@ _AWAITING = CompiledQuery(
     )
 )
 _WHOLE = CompiledQuery(lambda requests: TssRequest.objects.filter(pk__in=requests).order_by("created_at"))
-# These two go from a few rows to the node's place in each. As a join, a young database that has no statistics
-# yet would begin with all that the node ever took part in.
+# These two queries start from a few rows and look up the node's membership in each. With a join, a new
+# database without statistics would start from every request or ceremony in which the node ever took part.
 _CLOSED = CompiledQuery(
     lambda node, known: (
         TssRequest.objects.alias(place=_place(Voter, request=OuterRef("pk"), node=node))
@@ -90,9 +92,12 @@ _PLACES = CompiledQuery(
 
 @dataclass(frozen=True)
 class Ask:
-    """What the node already knows. known: digests (hex); sessions: id (hex) -> the round it waits for;
-    epochs: group id -> epoch of the newest certified set in its store; passkeys: digest (hex) -> what its
-    holder's passkey said."""
+    """The state that a node reports in a sync request, from which its updates are computed.
+
+    `known` has the hex digests of the requests that it knows. `sessions` maps hex session ids to the round
+    that it waits for. `epochs` maps group ids to the epoch of the newest certified set in its store.
+    `passkeys` maps hex digests to the passkey decision that it has already received.
+    """
 
     known: frozenset[str]
     sessions: dict[str, int]
@@ -101,7 +106,7 @@ class Ask:
 
     @classmethod
     def take(cls, fields: Fields) -> "Ask":
-        """Take `known`, `sessions`, `epochs` and `passkeys` from a call. Raises WireError."""
+        """Parse `known`, `sessions`, `epochs` and `passkeys` from a sync request. Raises WireError."""
         known = fields.texts("known", max_length=MAX_KNOWN)
         for position, digest in enumerate(known):
             _check_hash(digest, f"{fields.path('known')}[{position}]")
@@ -118,7 +123,7 @@ class Ask:
 
 @dataclass
 class News:
-    """The lists of an answer, and whether they are worth an answer before the poll's time is over."""
+    """The updates for a node. The object is truthy if they should end a long poll before its timeout."""
 
     requests: list[dict[str, Any]] = field(default_factory=list)
     closed: list[dict[str, Any]] = field(default_factory=list)
@@ -140,163 +145,184 @@ class News:
         )
 
     def answer(self) -> dict[str, Any]:
-        said = {name: value for name, value in vars(self).items() if name != "urgent"}
-        # Nodes of 0.1.0 know none of these.
+        """Return the JSON fields of the response."""
+        fields = {name: value for name, value in vars(self).items() if name != "urgent"}
+        # Nodes of 0.1.0 do not know these fields, so they are omitted when empty.
         newer = ("codes", "freezes", "policy_news", "erasures")
-        return {name: value for name, value in said.items() if value or name not in newer}
+        return {name: value for name, value in fields.items() if value or name not in newer}
 
 
-def read(node: Node, ask: Ask, *, again: bool = False) -> News:
-    """What there is for the node now.
+def read(node: Node, cursor: Ask, *, again: bool = False) -> News:
+    """Read the current updates for the node.
 
-    again: in the same call; then a ceremony that goes on does not wait for the rest, which the node's next
-    call finds.
+    `again` is true when a long poll reads a second time. A ceremony update is then returned without the other
+    updates, which the node's next request finds.
     """
-    news, known = News(), sorted(ask.known)
-    places = _PLACES.bind(node=node.pk, sessions=sorted(ask.sessions))
+    response, known = News(), sorted(cursor.known)
+    participations = _PLACES.bind(node=node.pk, sessions=sorted(cursor.sessions))
     awaiting = _AWAITING.bind(node=node.pk, known=known, now=timezone.now())
-    of_known = (_CLOSED.bind(node=node.pk, known=known), proved.taking(node, known)) if known else ()
-    erased = erasures.query(node, ask.epochs)
-    with preload(places, awaiting, *of_known, freezes.query(node), policy_news.query(node), erased):
-        _ceremonies(node, ask, news)
-        if not (again and (news.starts or news.messages)):
-            _requests(node, awaiting(), news)
-            _known(node, ask, news)
-            _certificates(node, ask, news)
-            _freezes(node, news)
-            _policy_news(node, news)
-            news.erasures = erasures.news(node, ask.epochs, erased)
-            news.urgent |= bool(news.erasures)
-    return news
+    known_queries = (_CLOSED.bind(node=node.pk, known=known), proved.taking(node, known)) if known else ()
+    erased = erasures.query(node, cursor.epochs)
+    with preload(
+        participations, awaiting, *known_queries, freezes.query(node), policy_news.query(node), erased
+    ):
+        _ceremonies(node, cursor, response)
+        if not (again and (response.starts or response.messages)):
+            _requests(node, awaiting(), response)
+            _known(node, cursor, response)
+            _certificates(node, cursor, response)
+            _freezes(node, response)
+            _policy_news(node, response)
+            response.erasures = erasures.news(node, cursor.epochs, erased)
+            response.urgent |= bool(response.erasures)
+    return response
 
 
-def _requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], news: News) -> None:
-    # Most calls find none, and a whole request is much to ask for.
+def _requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], response: News) -> None:
+    # Most sync requests find no new request, and full request rows are expensive to load.
     if not awaiting:
         return
     ids = [request_id for request_id, _ in awaiting]
     with preload(
         _WHOLE.bind(requests=ids), approvals.query(ids), *(proved.query(node, *each) for each in awaiting)
     ):
-        whole = _WHOLE(requests=ids)
-        read_approvals(*whole)
-        _show(node, whole, news)
+        full_requests = _WHOLE(requests=ids)
+        read_approvals(*full_requests)
+        _show(node, full_requests, response)
 
 
-def _show(node: Node, whole: Sequence[TssRequest], news: News) -> None:
-    room = _MAX_ANSWER_BYTES
-    with preload(*(proofs.query(request, proved.by(node, request)) for request in whole)):
-        for request in whole:
-            shown = proved.showing(node, request)
-            room -= _size(shown.documents)
-            if news.requests and (room < 0 or shown.beside):
+def _show(node: Node, full_requests: Sequence[TssRequest], response: News) -> None:
+    """Add the documents of new requests until the response is full or has a page of certificates."""
+    bytes_left = _MAX_ANSWER_BYTES
+    with preload(*(proofs.query(request, proved.by(node, request)) for request in full_requests)):
+        for request in full_requests:
+            bundle = proved.showing(node, request)
+            bytes_left -= _size(bundle.documents)
+            if response.requests and (bytes_left < 0 or bundle.beside):
                 break
-            proved.note(node, request, shown)
-            news.requests.append({"documents": shown.documents})
-            news.certificates = shown.beside
-            if shown.beside:
+            proved.note(node, request, bundle)
+            response.requests.append({"documents": bundle.documents})
+            response.certificates = bundle.beside
+            if bundle.beside:
                 break
 
 
-def _known(node: Node, ask: Ask, news: News) -> None:
-    """What became of the requests that the node knows, and what its own holder said of them with a passkey
-    (R10, R13)."""
-    if not ask.known:
+def _known(node: Node, cursor: Ask, response: News) -> None:
+    """Add updates on the requests that the node knows: closures, passkey votes and typed codes (R10, R13)."""
+    if not cursor.known:
         return
-    closed = _CLOSED(node=node.pk, known=sorted(ask.known))
-    news.closed = [{"digest": digest, "state": state} for digest, state in closed]
-    # Open still: the node forgets what it made of them, and asks anew.
-    news.closed += [
-        {"digest": digest, "state": State.AWAITING_APPROVAL} for digest in proved.take(node, ask.known)
+    closed = _CLOSED(node=node.pk, known=sorted(cursor.known))
+    response.closed = [{"digest": digest, "state": state} for digest, state in closed]
+    # These requests are still open. Listing them makes the node forget them and fetch them again with more
+    # proofs.
+    response.closed += [
+        {"digest": digest, "state": State.AWAITING_APPROVAL} for digest in proved.take(node, cursor.known)
     ]
     if node.card_version == 1 and not node.holder_card["card"]["credentials"]:
-        return  # the holder never had a passkey
-    rows = Approval.objects.filter(node=node, kind=SignedBy.PASSKEY, request__digest__in=ask.known)
+        return  # The holder has never had a passkey.
+    rows = Approval.objects.filter(node=node, kind=SignedBy.PASSKEY, request__digest__in=cursor.known)
     votes = rows.values_list("request__digest", "decision", "signed")
-    news.passkeys = [signed for digest, decision, signed in votes if ask.passkeys.get(digest) != decision]
-    if given := codes.take(node):
-        news.codes = [{"digest": given["digest"], "code": given["code"]}] if given["code"] else []
-        news.passkeys += [given["vote"]] if given["vote"] else []
+    response.passkeys = [
+        signed for digest, decision, signed in votes if cursor.passkeys.get(digest) != decision
+    ]
+    if relayed := codes.take(node):
+        response.codes = [{"digest": relayed["digest"], "code": relayed["code"]}] if relayed["code"] else []
+        response.passkeys += [relayed["vote"]] if relayed["vote"] else []
 
 
-def _ceremonies(node: Node, ask: Ask, news: News) -> None:
-    places = _PLACES(node=node.pk, sessions=sorted(ask.sessions))
-    places.sort(key=_turn)
-    waits = [(each, ask.sessions[each.ceremony_id]) for each in places if each.ceremony_id in ask.sessions]
+def _ceremonies(node: Node, cursor: Ask, response: News) -> None:
+    """Load the node's ceremonies with their rounds and documents, and add their updates to the response."""
+    participations = _PLACES(node=node.pk, sessions=sorted(cursor.sessions))
+    participations.sort(key=_turn)
+    waits = [
+        (each, cursor.sessions[each.ceremony_id])
+        for each in participations
+        if each.ceremony_id in cursor.sessions
+    ]
     rounds = [_round(each, round) for each, round in waits if _is_complete(each.ceremony, round)]
-    others = [each.ceremony.request_id for each in places if each.ceremony_id not in ask.sessions]
-    # The rest begin when these have ended.
-    new = sorted(others[: max(0, MAX_CEREMONIES - len(ask.sessions))])
+    others = [each.ceremony.request_id for each in participations if each.ceremony_id not in cursor.sessions]
+    # The remaining ceremonies start when these have ended.
+    new = sorted(others[: max(0, MAX_CEREMONIES - len(cursor.sessions))])
     requests = (_WHOLE.bind(requests=new), approvals.query(new)) if new else ()
     with preload(*rounds, *requests):
-        whole = _WHOLE(requests=new) if new else []
-        read_approvals(*whole)
-        with preload(*(proofs.query(each, proofs.proved_with(each)) for each in whole)):
-            _serve(node, ask, places, {each.pk: each for each in whole}, news)
+        full_requests = _WHOLE(requests=new) if new else []
+        read_approvals(*full_requests)
+        with preload(*(proofs.query(each, proofs.proved_with(each)) for each in full_requests)):
+            _serve(node, cursor, participations, {each.pk: each for each in full_requests}, response)
 
 
-def _turn(place: Participant) -> tuple[bool, datetime, str]:
-    """One order for all nodes, or each could be full of ceremonies that wait for another.
+def _turn(participant: Participant) -> tuple[bool, datetime, str]:
+    """Return the sort key that gives all nodes the same order of ceremonies.
 
-    A change of shares does not wait behind a flood of signatures. Those of one transaction have one time.
+    Otherwise each node could fill up with ceremonies that wait for another node. Changes of shares come
+    first, so that they do not wait behind many signatures. The request id breaks ties between ceremonies of
+    one transaction.
     """
-    ceremony = place.ceremony
+    ceremony = participant.ceremony
     return not ceremony.changes_shares, ceremony.started_at, ceremony.request_id
 
 
 def _serve(
-    node: Node, ask: Ask, places: Sequence[Participant], new: Mapping[str, TssRequest], news: News
+    node: Node,
+    cursor: Ask,
+    participations: Sequence[Participant],
+    new: Mapping[str, TssRequest],
+    response: News,
 ) -> None:
-    room = _MAX_ANSWER_BYTES
-    for place in places:
-        ceremony = place.ceremony
-        if ceremony.session_id not in ask.sessions:
+    """Add a start for each new ceremony, and the next round or the end of each ceremony that the node has
+    joined.
+    """
+    bytes_left = _MAX_ANSWER_BYTES
+    for participant in participations:
+        ceremony = participant.ceremony
+        if ceremony.session_id not in cursor.sessions:
             if ceremony.request_id not in new:
                 continue
             request = new[ceremony.request_id]
             documents = proofs.documents(request, proofs.proved_with(request))
             start = letters.start(ceremony, documents)
-            room -= _size(start["documents"])
-            if room >= 0 or not news.starts:
-                news.starts.append(start)
+            bytes_left -= _size(start["documents"])
+            if bytes_left >= 0 or not response.starts:
+                response.starts.append(start)
             continue
-        next_round = ask.sessions[ceremony.session_id]
-        served = _serve_round(place, next_round, room, news)
-        room -= served
-        # A ceremony that succeeded gives a node that is behind its messages first. One that stalled has not
-        # ended: the node goes on waiting for what is missing (R26).
+        next_round = cursor.sessions[ceremony.session_id]
+        served = _serve_round(participant, next_round, bytes_left, response)
+        bytes_left -= served
+        # A node that is behind receives the messages of a successful ceremony before its end. A stalled
+        # ceremony has not ended, so the node keeps waiting for the missing messages (R26).
         if ceremony.state in (CeremonyState.FAILED, CeremonyState.SUCCEEDED) and not served:
             if ceremony.state == CeremonyState.FAILED:
-                _serve_aborts(ceremony, place.index, news)
-            news.ended.append(_end(ceremony))
-            # A node that has prepared a share keeps the session until it is sure; it need not hear this at
-            # every call.
+                _serve_aborts(ceremony, participant.index, response)
+            response.ended.append(_end(ceremony))
+            # A node that has prepared a share keeps the session until the outcome is certain, so the failure
+            # need not end every long poll.
             waits = ceremony.state == CeremonyState.FAILED and next_round >= ROUND_PREPARED
-            news.urgent |= not waits or rationing.due((node.pk, ceremony.session_id))
+            response.urgent |= not waits or rationing.due((node.pk, ceremony.session_id))
 
 
 def _is_complete(ceremony: Ceremony, round: int) -> bool:
     return ceremony.state != CeremonyState.FAILED and round < ceremony.round
 
 
-def _round(place: Participant, round: int) -> BoundQuery:
-    return _ROUND.bind(ceremony=place.ceremony_id, round=round, index=place.index)
+def _round(participant: Participant, round: int) -> BoundQuery:
+    return _ROUND.bind(ceremony=participant.ceremony_id, round=round, index=participant.index)
 
 
-def _serve_round(place: Participant, next_round: int, room: int, news: News) -> int:
-    """Add the round that the node waits for once it is complete; returns the bytes added.
+def _serve_round(participant: Participant, next_round: int, bytes_left: int, response: News) -> int:
+    """Add the round that the node waits for if it is complete, and return the number of bytes added.
 
-    Complete, with the node's own message: so the rows know before any node does that all have prepared.
+    The round must include the node's own message, so the database knows before any node that all have
+    prepared.
     """
-    ceremony = place.ceremony
+    ceremony = participant.ceremony
     if not _is_complete(ceremony, next_round):
         return 0
-    envelopes = list(map(bytes, _round(place, next_round)()))
+    envelopes = list(map(bytes, _round(participant, next_round)()))
     size = sum(map(len, envelopes))
-    # Nothing of a round that is not kept any more.
-    if len(envelopes) < ceremony.participants - 1 or (size > room and news.messages):
+    # A round whose messages have been deleted is not served.
+    if len(envelopes) < ceremony.participants - 1 or (size > bytes_left and response.messages):
         return 0
-    news.messages.append(
+    response.messages.append(
         {
             "session_id": ceremony.session_id,
             "round": next_round,
@@ -306,9 +332,9 @@ def _serve_round(place: Participant, next_round: int, room: int, news: News) -> 
     return size
 
 
-def _serve_aborts(ceremony: Ceremony, index: int, news: News) -> None:
+def _serve_aborts(ceremony: Ceremony, index: int, response: News) -> None:
     aborts = Message.objects.filter(ceremony=ceremony, type=ABORT).exclude(sender=index).order_by("sender")
-    news.aborts += [
+    response.aborts += [
         {"session_id": ceremony.session_id, "envelope": to_base64(bytes(envelope))}
         for envelope in aborts.values_list("envelope", flat=True)
     ]
@@ -317,8 +343,8 @@ def _serve_aborts(ceremony: Ceremony, index: int, news: News) -> None:
 def _end(ceremony: Ceremony) -> dict[str, Any]:
     certificate = None
     if ceremony.changes_shares and ceremony.state == CeremonyState.SUCCEEDED:
-        made = ShareSet.objects.filter(ceremony=ceremony)
-        certificate = made.values_list("certificate", flat=True).first()
+        share_sets = ShareSet.objects.filter(ceremony=ceremony)
+        certificate = share_sets.values_list("certificate", flat=True).first()
     return {
         "session_id": ceremony.session_id,
         "state": ceremony.state,
@@ -327,40 +353,44 @@ def _end(ceremony: Ceremony) -> dict[str, Any]:
     }
 
 
-def _certificates(node: Node, ask: Ask, news: News) -> None:
-    # Asked when the node's store has changed, and now and then; a node that has no use for what it is shown
-    # must not be called back at once.
-    if news.certificates or not rationing.due((node.pk, "certificates"), frozenset(ask.epochs.items())):
+def _certificates(node: Node, cursor: Ask, response: News) -> None:
+    # The certificates are looked up when the node's epochs change, and occasionally otherwise. A node that
+    # cannot use them must not get an immediate response to every poll.
+    if response.certificates or not rationing.due(
+        (node.pk, "certificates"), frozenset(cursor.epochs.items())
+    ):
         return
-    news.certificates = [to_base64(each) for each in catching_up.certificates_for(node, ask.epochs)]
-    news.urgent |= bool(news.certificates)
+    response.certificates = [to_base64(each) for each in catching_up.certificates_for(node, cursor.epochs)]
+    response.urgent |= bool(response.certificates)
 
 
-def _freezes(node: Node, news: News) -> None:
-    """Said when there is a new one, and now and then: a node that has heard of it passes it over."""
-    standing = freezes.news(node)
-    times = frozenset(each["freeze"]["time"] for each in standing)
-    if standing and rationing.due((node.pk, "freezes"), times):
-        news.freezes, news.urgent = standing, True
+def _freezes(node: Node, response: News) -> None:
+    """Add the active freezes when there is a new one, and occasionally otherwise. Nodes ignore repeats."""
+    active = freezes.news(node)
+    times = frozenset(each["freeze"]["time"] for each in active)
+    if active and rationing.due((node.pk, "freezes"), times):
+        response.freezes, response.urgent = active, True
 
 
-def _policy_news(node: Node, news: News) -> None:
-    """Name the vaults for which the node should call tss.nodes.policies. Older nodes never do."""
+def _policy_news(node: Node, response: News) -> None:
+    """Add the vaults for which the node should call `tss.nodes.policies`. Older nodes do not support this."""
     if version_of(node.software) < _POLICY_STATEMENTS_SINCE:
         return
-    news.policy_news = sorted(map(str, policy_news.query(node)()))
-    news.urgent |= bool(news.policy_news) and rationing.due((node.pk, "policies"), tuple(news.policy_news))
-
-
-def _size(shown: dict[str, Any]) -> int:
-    """Roughly, in bytes: certificates, rosters and signed requests are what can be large."""
-    texts = (
-        shown["manifest"],
-        shown["source_manifest"],
-        shown.get("signed_request", ""),
-        *shown["certificates"],
+    response.policy_news = sorted(map(str, policy_news.query(node)()))
+    response.urgent |= bool(response.policy_news) and rationing.due(
+        (node.pk, "policies"), tuple(response.policy_news)
     )
-    return sum(map(len, texts)) + sum(len(decree["manifest"]) for decree in shown["decrees"])
+
+
+def _size(documents: dict[str, Any]) -> int:
+    """Estimate the size of a request's documents in bytes, counting only the parts that can be large."""
+    texts = (
+        documents["manifest"],
+        documents["source_manifest"],
+        documents.get("signed_request", ""),
+        *documents["certificates"],
+    )
+    return sum(map(len, texts)) + sum(len(change["manifest"]) for change in documents["decrees"])
 
 
 def _numbers(fields: Fields, name: str, *, limit: int, high: int) -> dict[str, int]:

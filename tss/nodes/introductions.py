@@ -1,6 +1,6 @@
-"""Holders' nodes say whom their operators have pinned, and others read it (wire.introduction).
+"""The endpoint that relays introductions: signed statements that an operator has pinned a node.
 
-Rows for people to look at and for nodes to judge: here nothing rests on them.
+Users can view them and nodes verify them (`wire.introduction`). The coordinator bases no decision on them.
 """
 
 import logging
@@ -21,15 +21,15 @@ from wire.limits import MAX_INTRODUCTIONS, MAX_KNOWN
 logger = logging.getLogger(__name__)
 
 
-def exchange(call: Call) -> dict[str, Json]:
-    """Take the node's own words, and give those of others for the requests `digests`.
+def exchange(request: Call) -> dict[str, Json]:
+    """Store the node's introductions, and return those of other nodes for the requests in `digests`.
 
-    Raises ServiceError as tss.nodes.calls.sync.
+    Raises ServiceError like `tss.nodes.calls.sync`.
     """
-    node = authenticate(call)
+    node = authenticate(request)
     try:
-        fields = Fields(parse_body(call), "body")
-        words = [
+        fields = Fields(parse_body(request), "body")
+        statements = [
             introduction.Introduction.from_fields(each)
             for each in fields.objects("introductions", max_length=MAX_INTRODUCTIONS)
         ]
@@ -37,33 +37,38 @@ def exchange(call: Call) -> dict[str, Json]:
         fields.end()
     except WireError as error:
         raise invalid(error.field.removeprefix("body."), error.message) from None
-    for word in words:
+    for statement in statements:
         try:
-            _take(node, word)
+            _take(node, statement)
         except ItemRefused as error:
             logger.info("introduction by %s not taken: %s: %s", node.pk, error.code, error.message)
-    asked = {each.hex() for each in digests}
-    heard = Introduction.objects.filter(request__digest__in=asked, request__voters__node=node)
-    return {"introductions": list(heard.exclude(node=node).order_by("pk").values_list("word", flat=True))}
+    hex_digests = {each.hex() for each in digests}
+    rows = Introduction.objects.filter(request__digest__in=hex_digests, request__voters__node=node)
+    return {"introductions": list(rows.exclude(node=node).order_by("pk").values_list("word", flat=True))}
 
 
-def _take(node: Node, word: introduction.Introduction) -> None:
-    """Keep the word of a holder that is asked about the request. Raises ItemRefused."""
-    if word.introducer != node.pk:
+def _take(node: Node, statement: introduction.Introduction) -> None:
+    """Verify and store an introduction by a holder that votes on the request. Raises ItemRefused."""
+    if statement.introducer != node.pk:
         raise ItemRefused("foreign_node", "the word is another node's")
-    voter = voter_of(node, word.digest)
-    if not word.verify(card_of(voter).signing_key):
+    voter = voter_of(node, statement.digest)
+    if not statement.verify(card_of(voter).signing_key):
         raise ItemRefused("bad_signature", "the signature is not the holder's over this word")
-    if not Voter.objects.filter(request=voter.request_id, node=word.node_id, target=True).exists():
+    if not Voter.objects.filter(request=voter.request_id, node=statement.node_id, target=True).exists():
         raise ItemRefused("foreign_node", "the request gives no share to the node that it introduces")
 
     def step(fresh: TssRequest) -> None:
         if fresh.state not in OPEN_STATES:
             return
-        _, made = Introduction.objects.get_or_create(
-            request=fresh, node=node, introduced_id=word.node_id, defaults={"word": word.to_json()}
+        _, created = Introduction.objects.get_or_create(
+            request=fresh, node=node, introduced_id=statement.node_id, defaults={"word": statement.to_json()}
         )
-        if made:
-            note(request=fresh, kind="introduced", actor=Actor.of_node(node), detail={"node": word.node_id})
+        if created:
+            note(
+                request=fresh,
+                kind="introduced",
+                actor=Actor.of_node(node),
+                detail={"node": statement.node_id},
+            )
 
     with_fresh(voter.request_id, step)

@@ -1,7 +1,7 @@
-"""What nodes are sent while it happens, so that none of them has to ask for what a call has just written.
+"""Events that are pushed to nodes through their streams, which saves them a sync request after each change.
 
-A letter is an answer to `sync` that has what is new alone. Nothing rests on it: it is lost where nobody
-listens, and the rows say the same to whoever asks.
+An event has the format of a sync response and contains only what is new. Delivery is best effort: an event is
+lost if the node is not listening, and a sync request returns the same data from the database.
 """
 
 import json
@@ -19,7 +19,7 @@ from wire.envelope import Envelope
 
 def queries(request: TssRequest) -> list[BoundQuery]:
     """Return the queries that `shown` runs, for `preload`."""
-    return [proofs.query(request, known) for known, _ in _alike(request)]
+    return [proofs.query(request, verified) for verified, _ in _alike(request)]
 
 
 def _alike(request: TssRequest) -> list[tuple[Proved, list[str]]]:
@@ -27,17 +27,17 @@ def _alike(request: TssRequest) -> list[tuple[Proved, list[str]]]:
 
 
 def shown(request: TssRequest) -> dict[str, str]:
-    """The new request, for those of its voters that have proved all that came before it."""
-    letters: dict[str, str] = {}
-    for known, node_ids in _alike(request):
-        documents = proofs.documents(request, known)
+    """Return the event for a new request by node id, for the voters that have verified all history."""
+    events: dict[str, str] = {}
+    for verified, node_ids in _alike(request):
+        documents = proofs.documents(request, verified)
         if not documents["certificates"] and not documents["decrees"]:
-            letters |= dict.fromkeys(node_ids, _written(requests=[{"documents": documents}]))
-    return letters
+            events |= dict.fromkeys(node_ids, _written(requests=[{"documents": documents}]))
+    return events
 
 
 def start(ceremony: Ceremony, documents: Mapping[str, Any]) -> dict[str, Any]:
-    """What a participant begins with. documents: of its request."""
+    """Return the data that a participant needs to start a ceremony. `documents` are those of its request."""
     return {
         "session_id": ceremony.session_id,
         "attempt": ceremony.session_attempt,
@@ -47,15 +47,15 @@ def start(ceremony: Ceremony, documents: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def begun(ceremony: Ceremony, documents: Mapping[str, Any], nodes: Iterable[str]) -> dict[str, str]:
-    """The start, for the participants."""
+    """Return the event that starts the ceremony, for each node id in `nodes`."""
     return dict.fromkeys(nodes, _written(starts=[start(ceremony, documents)]))
 
 
 def messages(
     session_id: str, round: int, envelopes: Iterable[Envelope], members: Mapping[str, int]
 ) -> dict[str, str]:
-    """The round's messages for each participant. members: node id -> index."""
-    texts = [(each.sender, each.recipient, to_base64(each.encode())) for each in envelopes]
+    """Return an event with the round's messages for each participant. `members` maps node ids to indices."""
+    texts = [(envelope.sender, envelope.recipient, to_base64(envelope.encode())) for envelope in envelopes]
     return {
         node_id: _written(
             messages=[
@@ -75,16 +75,16 @@ def messages(
 
 
 def succeeded(session_id: str, request: TssRequest, nodes: Iterable[str]) -> dict[str, str]:
-    """The end of a request that signs, for all that it was shown to."""
+    """Return the event that closes a successful signing request and its ceremony, for each id in `nodes`."""
     ended = {"session_id": session_id, "state": CeremonyState.SUCCEEDED, "reason": "", "certificate": None}
     closed = {"digest": request.digest, "state": request.state}
     return dict.fromkeys(nodes, _written(closed=[closed], ended=[ended]))
 
 
-def can_wait(letter: str) -> bool:
-    """Whether nobody waits for what the node does about it: those of `succeeded`."""
-    return letter.startswith('{"closed":')
+def can_wait(event: str) -> bool:
+    """Return whether the event only closes a request, so that it may wait for the next event."""
+    return event.startswith('{"closed":')
 
 
-def _written(**news: Any) -> str:
-    return json.dumps(news, separators=(",", ":"))
+def _written(**fields: Any) -> str:
+    return json.dumps(fields, separators=(",", ":"))

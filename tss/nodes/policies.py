@@ -26,14 +26,14 @@ from wire.intent import POLICY_CHANGE
 _MAX_CHANGES = 256
 
 
-def exchange(call: Call) -> dict[str, Json]:
+def exchange(request: Call) -> dict[str, Json]:
     """Store the node's statement, and return what the node needs to catch up and to count the others.
 
     Raises ServiceError as tss.nodes.calls.sync; 2028 for a vault in which the node never held a share.
     """
-    node = authenticate(call)
+    node = authenticate(request)
     try:
-        fields = Fields(parse_body(call), "body")
+        fields = Fields(parse_body(request), "body")
         statement = policy_statement.PolicyStatement.from_json(fields.take("statement"), "body.statement")
         fields.end()
     except WireError as error:
@@ -53,18 +53,19 @@ def exchange(call: Call) -> dict[str, Json]:
         *(each.certificate_hash for each in sets),
     }
     others = PolicyStatement.objects.filter(vault=vault, statement__isnull=False).exclude(node=node)
-    answer: dict[str, Any] = {
+    response: dict[str, Any] = {
         "certificates": [proofs.to_base64(each) for each in proofs.path_of(tips, known)],
         "decrees": [proofs.as_decree(each) for each in page],
         "groups": [{"manifest": each.manifest, "certificate_hash": each.certificate_hash} for each in sets],
         "statements": list(others.order_by("pk").values_list("statement", flat=True)),
     }
     if page and (erased := erasures.of_holder(node, vault)):
-        answer["erasures"] = erased
-    return answer
+        response["erasures"] = erased
+    return response
 
 
 def _vault(node: Node, vault_id: str) -> Vault:
+    """Return the vault if the node took part in creating its shares. Raises ServiceError 2028 otherwise."""
     key = parse_id(vault_id)
     # A node adopts its share a moment before the coordinator publishes the set, so the open ceremony is read
     # first: by the time of the second query it is either still open or published.
@@ -99,8 +100,8 @@ def _signing_sets(vault: Vault) -> list[ShareSet]:
     changed = sets.filter(group=OuterRef("group"), epoch=OuterRef("epoch") + 1).exclude(
         ceremony__request__type=RequestType.REFRESH
     )
-    found = (sets.filter(pk__in=latest) | sets.filter(Exists(changed))).order_by("pk")
-    return [each for each in found if manifest_of(each.manifest).role != "recovery"]
+    candidates = (sets.filter(pk__in=latest) | sets.filter(Exists(changed))).order_by("pk")
+    return [each for each in candidates if manifest_of(each.manifest).role != "recovery"]
 
 
 def _missed_changes(vault: Vault, statement: policy_statement.PolicyStatement) -> list[TssRequest]:

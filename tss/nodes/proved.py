@@ -1,8 +1,8 @@
-"""What each node has proved for itself of a vault, so that it is not shown the whole history again.
+"""A cache of the vault history that each node has verified, so that the history is not sent again.
 
-A node that is shown a request proves it back to its anchor, keeps what it proved, and lists the request among
-those that it knows. Nothing rests on this: a node that lacks something, as after a restore, refuses the
-request by one of the codes below, and is shown everything.
+A node verifies a request back to its trust anchor, stores what it verified, and then lists the request as
+known. The cache is only an optimization. A node that lacks proofs, for example after a restore, refuses the
+request with a code in `_LACKING` and is then sent the whole history.
 """
 
 import uuid
@@ -19,7 +19,7 @@ from tss.models import Decision, Proofs, ProvedSet, ShareSet, State, TssRequest,
 from tss.proofs import NOTHING, Proved, documents
 from vaults.models import Node
 
-# How a node refuses a request whose vault it knows too little of (signers.checks).
+# A node refuses a request with these codes if it lacks part of the vault's history (`signers.checks`).
 _LACKING = (
     "unknown_policy",
     "source_not_certified",
@@ -31,9 +31,9 @@ _LACKING = (
     "source_not_recovery",
     "wrong_role",
 )
-# What a node of 0.1.0 takes in one answer: certificates, and decrees of one request.
+# A node of 0.1.0 accepts this many certificates in a response, and this many governance changes in a request.
 MAX_CERTIFICATES, _MAX_DECREES = 1024, 256
-# Of base64 and documents in one page.
+# This limits the Base64 certificates and the documents of one page.
 _MAX_PAGE_BYTES = 8 << 20
 
 
@@ -49,7 +49,7 @@ _BY_NODE = CompiledQuery(
         "node", "share_set__certificate_hash", "decrees_until"
     )
 )
-# Asked with every call of a node that knows open requests.
+# This query runs in every sync request of a node that knows open requests.
 _SHOWN = CompiledQuery(
     lambda node, known: Voter.objects.filter(
         node=node,
@@ -65,13 +65,16 @@ def query(node: Node, request_id: str, vault_id: uuid.UUID) -> BoundQuery:
 
 
 def by(node: Node, request: TssRequest) -> Proved:
-    """What the node has proved of the request's vault; nothing where it lacked what this one needs."""
+    """Return the history of the request's vault that the node has verified.
+
+    The result is empty if the node has refused this request for missing proofs.
+    """
     if request.source_group_id is None:
         return NOTHING
-    known = _PROVED(node=node.pk, request=request.pk, vault=request.vault_id)
-    if not known:
+    rows = _PROVED(node=node.pk, request=request.pk, vault=request.vault_id)
+    if not rows:
         return NOTHING
-    return Proved(frozenset(each for each, _ in known), max(until for _, until in known))
+    return Proved(frozenset(each for each, _ in rows), max(until for _, until in rows))
 
 
 def of_vault(vault_id: uuid.UUID) -> BoundQuery:
@@ -80,7 +83,9 @@ def of_vault(vault_id: uuid.UUID) -> BoundQuery:
 
 
 def alike(node_ids: Collection[str], vault_id: uuid.UUID) -> list[tuple[Proved, list[str]]]:
-    """What all of several nodes have proved of a vault; those that have proved the same sets together."""
+    """Group the nodes by the share sets that they have verified, and return each group's history and node
+    ids.
+    """
     sets: dict[str, set[str]] = {}
     until: dict[str, datetime] = {}
     for node_id, certificate_hash, decrees_until in of_vault(vault_id)():
@@ -95,17 +100,17 @@ def alike(node_ids: Collection[str], vault_id: uuid.UUID) -> list[tuple[Proved, 
 
 
 def epochs(node: Node) -> dict[uuid.UUID, int]:
-    """Group -> epoch of the newest set that the node has proved."""
+    """Return the epoch of the newest share set that the node has verified, by group id."""
     return dict(ProvedSet.objects.filter(node=node).values_list("group", "share_set__epoch"))
 
 
 @dataclass(frozen=True)
 class Showing:
-    """What a node that does not know a request is given of it.
+    """The documents and proofs that a node is sent for a request that it does not know yet.
 
-    beside: certificates (base64), one page of a history that is too long for one answer. The node proves and
-    keeps each page, refuses the request for what is missing, and is shown it again with the next.
-    until: how many certificates and decrees the pages had by then.
+    `beside` is one page of Base64 certificates, if the history is too long for one response. The node
+    verifies and stores each page, refuses the request for the missing rest, and then receives it again with
+    the next page. `until` counts the certificates and governance changes in all pages so far.
     """
 
     documents: dict[str, Any]
@@ -115,45 +120,50 @@ class Showing:
 
 
 def showing(node: Node, request: TssRequest) -> Showing:
-    """What to show the node of the request now; `note` it once that is sent."""
-    known = by(node, request)
-    shown = documents(request, known)
-    if _fits(shown):
-        new = bool(shown["certificates"] or shown["decrees"])
-        return Showing(shown, [], (Proofs.SOME if known else Proofs.ALL) if new else Proofs.KNOWN)
-    if known:
-        shown = documents(request)
-    certificates, decrees = shown["certificates"], shown["decrees"]
+    """Return the documents and proofs to send to the node now. Call `note` when they are sent."""
+    verified = by(node, request)
+    request_documents = documents(request, verified)
+    if _fits(request_documents):
+        new = bool(request_documents["certificates"] or request_documents["decrees"])
+        return Showing(
+            request_documents, [], (Proofs.SOME if verified else Proofs.ALL) if new else Proofs.KNOWN
+        )
+    if verified:
+        request_documents = documents(request)
+    certificates, changes = request_documents["certificates"], request_documents["decrees"]
     voter = Voter.objects.get(node=node, request=request)
-    begin = voter.proofs_shown if voter.proofs == Proofs.LACKING else 0
-    page = _page(certificates[begin:], decrees[max(0, begin - len(certificates)) :])
-    until = begin + len(page)
-    beside = [each for each in page if isinstance(each, str)]
-    shown |= {"certificates": [], "decrees": page[len(beside) :]}
-    more = until < len(certificates) + len(decrees)
-    return Showing(shown, beside, Proofs.PAGE if more else Proofs.ALL, until)
+    offset = voter.proofs_shown if voter.proofs == Proofs.LACKING else 0
+    page = _page(certificates[offset:], changes[max(0, offset - len(certificates)) :])
+    until = offset + len(page)
+    certificate_page = [each for each in page if isinstance(each, str)]
+    request_documents |= {"certificates": [], "decrees": page[len(certificate_page) :]}
+    more = until < len(certificates) + len(changes)
+    return Showing(request_documents, certificate_page, Proofs.PAGE if more else Proofs.ALL, until)
 
 
-def note(node: Node, request: TssRequest, shown: Showing) -> None:
-    """The node is given this."""
-    if shown.proofs != Proofs.KNOWN:
+def note(node: Node, request: TssRequest, bundle: Showing) -> None:
+    """Record on the node's `Voter` row which proofs it is sent."""
+    if bundle.proofs != Proofs.KNOWN:
         voter = Voter.objects.filter(node=node, request=request)
-        voter.update(proofs=shown.proofs, proofs_shown=shown.until)
+        voter.update(proofs=bundle.proofs, proofs_shown=bundle.until)
 
 
-def _fits(shown: dict[str, Any]) -> bool:
-    certificates, decrees = shown["certificates"], shown["decrees"]
-    return len(_page(certificates, decrees)) == len(certificates) + len(decrees)
+def _fits(request_documents: dict[str, Any]) -> bool:
+    certificates, changes = request_documents["certificates"], request_documents["decrees"]
+    return len(_page(certificates, changes)) == len(certificates) + len(changes)
 
 
-def _page(certificates: list[str], decrees: list[dict[str, Any]]) -> list[Any]:
-    """The first that fit into one answer; decrees after all certificates, by which they are proved."""
-    rest = decrees[:_MAX_DECREES] if len(certificates) <= MAX_CERTIFICATES else []
+def _page(certificates: list[str], changes: list[dict[str, Any]]) -> list[Any]:
+    """Return the leading items that fit into one response.
+
+    Governance changes follow all certificates, because the node needs the certificates to verify them.
+    """
+    rest = changes[:_MAX_DECREES] if len(certificates) <= MAX_CERTIFICATES else []
     items: list[Any] = [*certificates[:MAX_CERTIFICATES], *rest]
-    room = _MAX_PAGE_BYTES
-    for position, each in enumerate(items):
-        room -= len(each) if isinstance(each, str) else sum(len(value) for value in each.values())
-        if position and room < 0:
+    bytes_left = _MAX_PAGE_BYTES
+    for position, item in enumerate(items):
+        bytes_left -= len(item) if isinstance(item, str) else sum(len(value) for value in item.values())
+        if position and bytes_left < 0:
             return items[:position]
     return items
 
@@ -164,25 +174,27 @@ def taking(node: Node, known: Iterable[str]) -> BoundQuery:
 
 
 def take(node: Node, known: Iterable[str]) -> list[str]:
-    """Note what the node has proved by now: it knows the requests with these digests.
+    """Record the history that the node has verified, given that it knows the requests with the digests in
+    `known`.
 
-    Returns the digests of those that it is to forget, so that it is shown them again, with more.
+    Returns the digests of the requests that the node must forget, so that it receives them again with more
+    proofs.
     """
-    again = []
+    resend = []
     for voter in _SHOWN(node=node.pk, known=sorted(known)):
         if voter.proofs == Proofs.LACKING:
-            again.append(voter.request.digest)
+            resend.append(voter.request.digest)
         else:
             _keep(node, voter.request)
             Voter.objects.filter(pk=voter.pk).update(proofs=Proofs.KNOWN)
-    return again
+    return resend
 
 
 def refused(voter: Voter, code: str) -> bool:
-    """A node refuses a request by its own code; whether that is for what it was not shown, and will be."""
+    """Handle a node's refusal code, and return whether the request will be sent again with missing proofs."""
     request = voter.request
     if code == "no_anchor":
-        # Its operator pins one first. What it refuses the request for then is looked at anew.
+        # The operator must pin an anchor first. A later refusal is then treated as a new case.
         forget(voter.node, request.vault_id)
         Voter.objects.filter(pk=voter.pk).update(proofs=Proofs.KNOWN)
     if code not in _LACKING:
@@ -191,9 +203,10 @@ def refused(voter: Voter, code: str) -> bool:
         Voter.objects.filter(pk=voter.pk).update(proofs=Proofs.IN_VAIN)
         return False
     forget(voter.node, request.vault_id)
-    # A node keeps a request about which somebody has decided: it cannot be shown that one anew.
-    kept = request.approvals.filter(Q(node=voter.node) | ~Q(decision=Decision.APPROVE)).exists()
-    if kept or request.state != State.AWAITING_APPROVAL:
+    # A node retains a request that it has decided on, or that somebody rejected or withdrew from, so such a
+    # request cannot be sent again.
+    is_retained = request.approvals.filter(Q(node=voter.node) | ~Q(decision=Decision.APPROVE)).exists()
+    if is_retained or request.state != State.AWAITING_APPROVAL:
         return False
     until = voter.proofs_shown if voter.proofs in (Proofs.PAGE, Proofs.LACKING) else 0
     Voter.objects.filter(pk=voter.pk).update(proofs=Proofs.LACKING, proofs_shown=until)
@@ -201,7 +214,7 @@ def refused(voter: Voter, code: str) -> bool:
 
 
 def forget(node: Node, vault_id: uuid.UUID) -> None:
-    """The node may have lost what it had proved of the vault."""
+    """Clear the cached history of the vault for a node that may have lost it."""
     ProvedSet.objects.filter(node=node, group__vault=vault_id).delete()
 
 

@@ -1,9 +1,11 @@
-"""A database that is older than the share sets of the nodes: it was restored from an old dump.
+"""Detection of a database that is behind the nodes' share sets, because it was restored from an old dump.
 
-The holders' stores are the truth about share sets. Whoever holds a later certified set than these rows know
-of says so with every call; until the rows have it (tss.restoring), nothing that changes shares of the vault
-starts, so that no epoch is made twice. A holder can lie about it; who said it is shown, and the word of one
-that is being replaced no longer counts: a holder to be got rid of must not be able to forbid just that.
+The holders' stores are the source of truth for share sets, and every sync request reports their epochs. While
+a node reports a later set than the database has, the vault's requests do not start, so that no epoch is
+created twice. `tss.restoring` recovers the missing sets.
+
+A holder can lie about its epoch. The reporting holders are therefore shown to users, and a holder that is
+being replaced is ignored, so that it cannot block its own replacement.
 """
 
 import uuid
@@ -29,44 +31,45 @@ def query(vault_id: uuid.UUID) -> BoundQuery:
 
 
 def problem(vault_id: uuid.UUID) -> str:
-    """Why nothing that changes shares of the vault may start, or ""."""
-    for epoch, known, _ in query(vault_id)():
+    """Return a message if a holder reports a later share set of the vault than the database has, else ""."""
+    for epoch, stored_epoch, _ in query(vault_id)():
         return (
-            f"nodes hold a later share set (epoch {epoch}) than this database (epoch {known}), "
+            f"nodes hold a later share set (epoch {epoch}) than this database (epoch {stored_epoch}), "
             "which takes it back from them"
         )
     return ""
 
 
 def witnesses(vault_id: uuid.UUID) -> list[str]:
-    """The node ids of the holders who say so."""
+    """Return the ids of the nodes that report a later share set of the vault than the database has."""
     return sorted({node_id for _, _, node_id in query(vault_id)()})
 
 
 def compare(node: Node, epochs: Mapping[str, int]) -> None:
-    """Note the groups of which the node, one of their holders, has another newest set than these rows.
+    """Record the node's groups for which it reports a different epoch than the database has.
 
-    epochs: group id -> epoch of the newest certified set in the node's store; of a group that it leaves out
-    it has none, unless it names as many as it may.
+    `epochs` maps group ids to the epoch of the newest certified set in the node's store. An omitted group
+    means that the node has no set of it, unless the node reports the maximum number of groups.
     """
     claimed = {key: epoch for text, epoch in epochs.items() if (key := parse_id(text)) is not None}
-    # While a ceremony can end well the nodes may have its certificate before it arrives here.
-    # Not by a list of states: each has an index of its own, without which all that was ever signed is read.
+    # While a ceremony can still succeed, the nodes may have its certificate before the coordinator does. The
+    # states are combined with OR and not with IN, because each has its own partial index, without which the
+    # query reads every ceremony.
     either = Q(state=CeremonyState.OPEN) | Q(state=CeremonyState.STALLED)
-    listening = Ceremony.objects.filter(either, vault=OuterRef("vault"))
-    groups = Group.objects.filter(~Exists(listening), holders__node=node, retired_at=None)
+    unfinished = Ceremony.objects.filter(either, vault=OuterRef("vault"))
+    groups = Group.objects.filter(~Exists(unfinished), holders__node=node, retired_at=None)
     if len(epochs) >= MAX_EPOCHS:
         groups = groups.filter(pk__in=list(claimed))
-    same, proven = [], proved.epochs(node)
+    in_sync, verified_epochs = [], proved.epochs(node)
     for group in groups.select_related("vault").annotate(known=Coalesce(Max("share_sets__epoch"), 0)):
         epoch = claimed.get(group.pk, 0)
-        if epoch < proven.get(group.pk, 0) and not _said_before(node, group, epoch):
-            proved.forget(node, group.vault_id)  # it was restored from a backup just now
+        if epoch < verified_epochs.get(group.pk, 0) and not _said_before(node, group, epoch):
+            proved.forget(node, group.vault_id)  # The node has just been restored from a backup.
         if epoch == group.known:
-            same.append(group.pk)
+            in_sync.append(group.pk)
         else:
             _note(node, group, epoch, group.known)
-    ReportedSet.objects.filter(node=node, group__in=same).delete()
+    ReportedSet.objects.filter(node=node, group__in=in_sync).delete()
 
 
 def _said_before(node: Node, group: Group, epoch: int) -> bool:
@@ -85,7 +88,9 @@ def _note(node: Node, group: Group, epoch: int, known: int) -> None:
 
 
 def _reported(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
-    """Epoch as the node says, epoch of the rows, node id; the highest first."""
+    """Select the reported epoch, the database's epoch and the node id of reports that are ahead, highest
+    first.
+    """
     known = Coalesce(Max("group__share_sets__epoch"), 0)
     holds = Holder.objects.filter(group=OuterRef("group"), node=OuterRef("node"), status=HolderStatus.VALID)
     rows = ReportedSet.objects.filter(Exists(holds), group__vault=vault, group__retired_at=None)

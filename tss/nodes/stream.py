@@ -1,7 +1,7 @@
-"""POST /node/v1/stream: what a node is to hear, while it happens, in one answer that goes on.
+"""POST /node/v1/stream: a long-lived response that pushes events to a node as they happen.
 
-It holds no thread and no connection to the database, and remembers nothing of the node, which finds by `sync`
-what it has missed.
+A stream holds no thread, no database connection and no state of the node. The node fetches missed events with
+a sync request.
 """
 
 import asyncio
@@ -21,37 +21,39 @@ from tss.nodes import calls, letters
 from tss.nodes.api import read_call, refusal
 from vaults.errors import ServiceError
 
-# The node is to call `sync`.
+# This event tells the node to send a sync request.
 _LOOK = '{"look":true}\n'
 _ALIVE = "{}\n"
-# Nodes take a longer silence for a broken connection (docs/protocol.md).
+# Nodes treat a longer silence as a broken connection (docs/protocol.md).
 _ALIVE_S = 15.0
-# How long a letter that can wait does: far less than a node waits before it asks.
+# An event that is not urgent is delayed this long, which is far less than a node waits before it syncs.
 _HELD_S = 0.2
-# A node has one; a few more may hang on connections that broke. Beyond that its oldest one ends.
+# A node needs one stream, but a few more may linger on broken connections. Beyond this the oldest is ended.
 _MAX_STREAMS = 4
 _streams: defaultdict[str, list["_Stream"]] = defaultdict(list)
 
 
 @csrf_exempt
 async def listen(request: HttpRequest) -> HttpResponseBase:
-    """Tell a node what there is for it until it goes, or STREAM_S are over."""
+    """Stream events to a node until it disconnects or `STREAM_S` seconds have passed."""
     try:
-        call = read_call(request)
-        await in_thread(lambda: calls.listen(call))
+        node_request = read_call(request)
+        await in_thread(lambda: calls.listen(node_request))
     except ServiceError as error:
         return refusal(error)
-    stream = _Stream(call.node_id)
+    stream = _Stream(node_request.node_id)
     response = StreamingHttpResponse(stream.lines(), content_type="application/x-ndjson")
-    # Also where nobody ever iterates, because the node has gone already.
+    # This also ends a stream that is never iterated because the node has already disconnected.
     weakref.finalize(response, stream.end)
     response["Cache-Control"] = "no-store"
-    # For proxies that would hold lines back (nginx).
+    # This header stops proxies such as nginx from buffering the events.
     response["X-Accel-Buffering"] = "no"
     return response
 
 
 class _Stream:
+    """One open event stream of a node."""
+
     def __init__(self, node_id: str) -> None:
         self._node_id = node_id
         self._ended = False
@@ -61,7 +63,7 @@ class _Stream:
             streams[0].end()
 
     def end(self) -> None:
-        """Say nothing more."""
+        """Stop sending events, and remove the stream from the node's list."""
         self._ended = True
         streams = _streams[self._node_id]
         if self in streams:
@@ -70,26 +72,30 @@ class _Stream:
             _streams.pop(self._node_id, None)
 
     async def lines(self) -> AsyncIterator[str]:
-        """Each an answer to `sync` with what is new alone, `look`, or nothing as a sign of life."""
+        """Yield JSON lines: a pushed event, an instruction to sync, or an empty object as a heartbeat."""
         clock = asyncio.get_running_loop().time
         end = clock() + settings.QUORATE["STREAM_S"]
         try:
-            async with wakeups.letters_to(self._node_id) as letterbox:
-                # What came before.
+            async with wakeups.letters_to(self._node_id) as event_queue:
+                # The node must first fetch what happened before the subscription.
                 yield _LOOK
                 while not (self._ended or stopping.told()) and (left := end - clock()) > 0:
-                    taken = await _next(letterbox, min(left, _ALIVE_S))
-                    yield "".join(f"{each}\n" if each else _LOOK for each in taken) or _ALIVE
+                    events = await _next(event_queue, min(left, _ALIVE_S))
+                    yield "".join(f"{event}\n" if event else _LOOK for event in events) or _ALIVE
         finally:
             self.end()
 
 
-async def _next(letterbox: wakeups.Letterbox, wait_s: float) -> list[str]:
-    """What can wait goes with what follows it: each time that a node wakes, it writes to its disk."""
-    taken = letterbox.take() if await letterbox.wait(wait_s) else []
+async def _next(event_queue: wakeups.Letterbox, wait_s: float) -> list[str]:
+    """Wait up to `wait_s` seconds for events, and return them.
+
+    Events that are not urgent are briefly held back to go with the next event, because a node writes to its
+    disk each time it wakes.
+    """
+    events = event_queue.take() if await event_queue.wait(wait_s) else []
     with suppress(TimeoutError):
         async with asyncio.timeout(_HELD_S):
-            while taken and all(map(letters.can_wait, taken)):
-                await letterbox.wait(_HELD_S)
-                taken += letterbox.take()
-    return taken
+            while events and all(map(letters.can_wait, events)):
+                await event_queue.wait(_HELD_S)
+                events += event_queue.take()
+    return events

@@ -1,1 +1,1 @@
-"""What people and machines read about requests."""
+"""Read-only reports on a request: its explanation, timeline, erasure progress and verification documents."""

@@ -1,4 +1,4 @@
-"""What people and machines check a request by, away from here: documents, decisions, certificates."""
+"""Documents for verifying a request offline: intent, receipt, decisions, evidence and export package."""
 
 import json
 from operator import attrgetter
@@ -30,10 +30,10 @@ from wire.envelope import ROUND_MESSAGE
 
 
 def intent(request: TssRequest) -> responses.IntentDossier:
-    """All that the stand-alone verifier needs beside an anchor that somebody pinned (R3).
+    """Return everything that the offline verifier needs, apart from a pinned trust anchor (R3).
 
-    certificate: base64 of the final certificate, "" where there is none; certificates: of the sets that the
-    intent names and of all before them, the KeyGen's first; proof: base64, of a successful Erase only.
+    `certificate` is the final certificate in Base64, or "" if there is none. `certificates` is the chain from
+    the KeyGen to the sets that the intent names. `proof` is present only for a successful Erase.
     """
     erasure = request.type == RequestType.ERASE and Erasure.objects.filter(request=request).first()
     proof: responses.ErasureProof = {"proof": to_base64(bytes(erasure.proof))} if erasure else {}
@@ -41,7 +41,9 @@ def intent(request: TssRequest) -> responses.IntentDossier:
 
 
 def _documents(request: TssRequest) -> responses.IntentDocuments:
-    own = ShareSet.objects.filter(ceremony__request=request).values_list("certificate", flat=True).first()
+    final_certificate = (
+        ShareSet.objects.filter(ceremony__request=request).values_list("certificate", flat=True).first()
+    )
     chain = certificates([intent_of(request.intent)])
     return {
         "intent": json.loads(request.intent),
@@ -52,36 +54,36 @@ def _documents(request: TssRequest) -> responses.IntentDocuments:
         "policy": request.policy,
         "new_policy": request.new_policy,
         "approvals": [row.signed for row in _decisions(request)],
-        "certificate": to_base64(bytes(own)) if own else "",
+        "certificate": to_base64(bytes(final_certificate)) if final_certificate else "",
         "certificates": [to_base64(certificate) for certificate in chain],
     }
 
 
 def receipt(request: TssRequest) -> responses.Receipt:
-    """The intent with its signatures, for the stand-alone verifier to say who approved what.
+    """Return a Sign request's documents and signatures, from which the verifier reports who approved what.
 
-    names: what the site calls vault, holders and requester, by id: a claim, as nobody signed it. Raises
-    ServiceError 2029 where nothing was signed.
+    `names` has the display names of the vault, holders and requester by id; nobody has signed them. Raises
+    ServiceError 2029 if the request has no signatures.
     """
     if not has_signed(request):
         raise wrong_state("a receipt is for a Sign request that has succeeded")
     names = {str(request.vault_id): request.vault.name, **names_by_node(request)}
     requester = intent_of(request.intent).requester
-    if asker := request.requester_member or ApiKey.objects.filter(public_key=requester.api_key).first():
-        names[requester.id] = asker.name
+    if creator := request.requester_member or ApiKey.objects.filter(public_key=requester.api_key).first():
+        names[requester.id] = creator.name
     return {**_documents(request), "signatures": signatures.represent(request), "names": names}
 
 
 def has_signed(request: TssRequest) -> bool:
-    """Whether there are signatures of it."""
+    """Return whether the request has produced signatures."""
     return bool(signatures.represent(request))
 
 
 def attestation(vault: Vault) -> AddressAttestation:
-    """What the nodes of all Main holders signed when they got their shares: the root keys, from which anybody
-    works the addresses out. So no node has to be asked again.
+    """Return the certificate and manifest of the Main group's share set, which attest the vault's root keys.
 
-    certificate: base64; manifest: who they are. Raises ServiceError 2029 for a vault without a key.
+    All Main holders' nodes signed the certificate when they received their shares. Anybody can derive the
+    addresses from it, so no node has to sign again. Raises ServiceError 2029 if the vault has no key.
     """
     main = ShareSet.objects.filter(group__in=groups_in_use(), group__type=GroupType.MAIN, active=True)
     share_set = main.filter(group__vault=vault).first()
@@ -91,9 +93,9 @@ def attestation(vault: Vault) -> AddressAttestation:
 
 
 def export_package(request: TssRequest) -> responses.ExportPackage:
-    """All that the recipient of an Export needs: its holders' sealed messages, and what to check them by.
+    """Return the holders' encrypted messages of an Export, with the intent and certificate to verify them.
 
-    Raises ServiceError 2029 where there is nothing to open.
+    Raises ServiceError 2029 unless the request is a successful Export whose messages are still stored.
     """
     source = intent_of(request.intent).source
     if request.type != RequestType.EXPORT or request.state != State.SUCCEEDED or source is None:
@@ -108,9 +110,9 @@ def export_package(request: TssRequest) -> responses.ExportPackage:
 
 
 def approvals(request: TssRequest) -> responses.Approvals:
-    """Who decided what, with the signed bytes; who would not take part, in its own words.
+    """Return the holders' signed decisions on the request, and the nodes' refusals.
 
-    flag: why an approval deserves another look (A15), "" for most.
+    A decision's `flag` says why the approval should be reviewed (A15), and is usually "".
     """
     names = names_by_node(request)
     flagged = {node_id: flag["code"] for flag in flags(request) for node_id in flag["node_ids"]}
@@ -144,7 +146,7 @@ def approvals(request: TssRequest) -> responses.Approvals:
 
 
 def evidence(request: TssRequest) -> responses.Evidence:
-    """The kept pairs of envelopes, base64: whoever has the roster can verify them (R22)."""
+    """Return the request's pairs of conflicting envelopes in Base64, verifiable with the roster (R22)."""
     rows = Evidence.objects.filter(ceremony__request=request).order_by("received_at", "pk")
     return {
         "evidence": [
@@ -165,7 +167,7 @@ def evidence(request: TssRequest) -> responses.Evidence:
 
 
 def names_by_node(request: TssRequest) -> dict[str, str]:
-    """What people call the holders that the request is shown to."""
+    """Return the display names of the request's voters and notified holders, by node id."""
     return {voter.node_id: voter.name for voter in sorted(request.voters.all(), key=attrgetter("pk"))}
 
 

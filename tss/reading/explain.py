@@ -1,4 +1,4 @@
-"""Why a request is where it is: in words for people, with codes for programs."""
+"""The explanation of a request's state and next step, as text for users and as codes for API clients."""
 
 from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
@@ -31,12 +31,12 @@ _TAKES_BACK = (
     "Leave the holders' nodes running: this database was restored from an older backup, and takes back "
     "from them what it lacks, within minutes. Then ask anew. If it stays so, restore a later backup."
 )
-# Refusals of nodes that know a later share set or policy than the request was made from.
+# A node refuses with these codes if it knows a later share set or policy than the request is based on.
 _LATER = ("source_superseded", "target_superseded", "unknown_policy")
 
 
 def explain(request: TssRequest) -> Explanation:
-    """{state, summary (one sentence), waiting_for: [{code, message, node_ids}], next (what to do), ...}."""
+    """Return a summary of the request's state, the reasons why it waits, and advice on what to do next."""
     try:
         intent_of(request.intent)
         summary, waiting_for, advice = _BY_STATE.get(State(request.state), _ended)(request)
@@ -63,7 +63,7 @@ def explain(request: TssRequest) -> Explanation:
 
 
 _Answer = tuple[str, list[WaitReason], str]
-# A holder's vote of which one signature is there.
+# These texts describe an approval that has only one of its two signatures, by the missing kind.
 _LACKING = {
     SignedBy.PASSKEY: "the node has approved, the passkey has not yet",
     SignedBy.NODE: "the passkey has approved, the node has not yet",
@@ -81,12 +81,12 @@ def _awaiting(request: TssRequest) -> _Answer:
         if not tally.won:
             missing |= dict.fromkeys(open_ids)
             needed = tally.vote.needed - len(tally.received)
-            words = (
+            message = (
                 f"{needed} more {tally.vote.side} holder(s) must approve, of "
                 f"{_named(open_ids, names) or 'whom nobody is left'} "
                 f"({len(tally.received)} of {tally.vote.needed} have)"
             )
-            waiting.append(_reason("approval_missing", words, open_ids, side=tally.vote.side))
+            waiting.append(_reason("approval_missing", message, open_ids, side=tally.vote.side))
     waiting += _nodes(request, list(missing), names)
     behind = _behind(request)
     waiting += behind
@@ -100,10 +100,10 @@ def _awaiting(request: TssRequest) -> _Answer:
     else:
         summary = "Every approval that it needs is in, and it is about to go on."
     lacking = lacking_signatures(request)
-    for kind, words in _LACKING.items():
+    for kind, message in _LACKING.items():
         node_ids = [node_id for node_id in missing if lacking.get(node_id) == kind]
         if node_ids:
-            waiting.append(_reason("signature_missing", f"{_named(node_ids, names)}: {words}", node_ids))
+            waiting.append(_reason("signature_missing", f"{_named(node_ids, names)}: {message}", node_ids))
     if behind or any(each.get("refusal_code") in _LATER for each in waiting):
         return summary, waiting, _TAKES_BACK
     signer = settings.QUORATE["SIGNER_COMMAND"]
@@ -131,8 +131,10 @@ def _approved(request: TssRequest) -> _Answer:
         waiting.append(_reason("obstacle", problem))
     running = Ceremony.objects.filter(vault=request.vault_id, state=CeremonyState.OPEN).first()
     if running is not None:
-        words = f"request {running.request_id} of the vault is running, and ceremonies of one key take turns"
-        waiting.append(_reason("vault_busy", words, request_id=running.request_id))
+        message = (
+            f"request {running.request_id} of the vault is running, and ceremonies of one key take turns"
+        )
+        waiting.append(_reason("vault_busy", message, request_id=running.request_id))
     behind = _behind(request)
     waiting += behind
     names = names_by_node(request)
@@ -140,13 +142,13 @@ def _approved(request: TssRequest) -> _Answer:
     waiting += _nodes(request, list(needed), names)
     if not waiting:
         waiting.append(_reason("queued", "a worker is about to open the ceremony"))
-    by_itself = "Nothing, if nodes and workers are up; it starts by itself."
-    advice = _TAKES_BACK if behind else _join_advice(request, waiting, names) or by_itself
+    default_advice = "Nothing, if nodes and workers are up; it starts by itself."
+    advice = _TAKES_BACK if behind else _join_advice(request, waiting, names) or default_advice
     return f"It is approved and waits to start: {waiting[0]['message']}.", waiting, advice
 
 
 def _behind(request: TssRequest) -> list[WaitReason]:
-    """Whether nodes hold later shares of the vault than these rows have."""
+    """Return a wait reason if nodes hold a later share set of the vault than the database, else []."""
     problem = reconcile.problem(request.vault_id)
     return [_reason("database_behind", problem, reconcile.witnesses(request.vault_id))] if problem else []
 
@@ -158,14 +160,14 @@ def _running(request: TssRequest) -> _Answer:
     names = names_of(ceremony)
     silent = rounds.silent(ceremony)
     if not silent:
-        words = "all messages are in; the certificate is being checked"
-        return f"{words[0].upper()}{words[1:]}.", [_reason("certificate", words)], "Nothing."
+        message = "all messages are in; the certificate is being checked"
+        return f"{message[0].upper()}{message[1:]}.", [_reason("certificate", message)], "Nothing."
     ids = dict(ceremony.members.values_list("index", "node_id"))
     who = ", ".join(names[index] for index in silent)
-    words = f"round {ceremony.round + 1} of {ceremony.rounds} (attempt {ceremony.attempt}) waits for {who}"
+    message = f"round {ceremony.round + 1} of {ceremony.rounds} (attempt {ceremony.attempt}) waits for {who}"
     late = [ids[index] for index in silent]
-    waiting = [_reason("round", words, late), *_nodes(request, late, names_by_node(request))]
-    return f"It runs: {words}.", waiting, f"See that the nodes of {who} are up."
+    waiting = [_reason("round", message, late), *_nodes(request, late, names_by_node(request))]
+    return f"It runs: {message}.", waiting, f"See that the nodes of {who} are up."
 
 
 def _failed(request: TssRequest) -> _Answer:
@@ -174,8 +176,8 @@ def _failed(request: TssRequest) -> _Answer:
     if not request.retryable:
         return summary, [reason], f"A retry cannot help. {_NEW_REQUEST}"
     if must_go_on(request):
-        words = "All holders have prepared their shares, so the same ceremony goes on"
-        return summary, [reason], f"{words}: bring back the nodes named, then retry."
+        message = "All holders have prepared their shares, so the same ceremony goes on"
+        return summary, [reason], f"{message}: bring back the nodes named, then retry."
     return summary, [reason], "Bring back the nodes named or leave them out, then retry."
 
 
@@ -192,8 +194,8 @@ def _erased(request: TssRequest) -> _Answer:
     if not missing:
         return f"It has succeeded: {count}.", [], "Have the group's holders destroy their old backups."
     names = dict(request.target_group.holders.values_list("node", "name"))
-    words = f"the nodes of {_named(missing, names)} have not signed that they erased their shares"
-    waiting = [_reason("erasure", words, missing), *_nodes(request, missing, names)]
+    message = f"the nodes of {_named(missing, names)} have not signed that they erased their shares"
+    waiting = [_reason("erasure", message, missing), *_nodes(request, missing, names)]
     until = datetime.fromtimestamp(valid_until(intent_of(request.intent)) / 1000, UTC)
     advice = (
         f"Keep these nodes running. Each node erases after the grace period, if it receives the Erase before "
@@ -212,8 +214,8 @@ def _erased(request: TssRequest) -> _Answer:
 def _succeeded(request: TssRequest) -> _Answer:
     if request.type == RequestType.ERASE:
         return _erased(request)
-    kept = [each for each in erasures(request) if not each["worthless"]]
-    if not kept:
+    usable_sets = [each for each in erasures(request) if not each["worthless"]]
+    if not usable_sets:
         return "It has succeeded.", [], "Nothing."
     waiting = [
         _reason(
@@ -222,7 +224,7 @@ def _succeeded(request: TssRequest) -> _Answer:
             f"they are worthless after {each['worthless_after']}",
             each["not_erased"],
         )
-        for each in kept
+        for each in usable_sets
     ]
     return (
         "It has succeeded; old shares are still of use.",
@@ -241,14 +243,14 @@ _BY_STATE: dict[State, Callable[[TssRequest], _Answer]] = {
 
 
 def _retry(request: TssRequest) -> RetryPlan:
-    """What another attempt would do (R20, R21)."""
+    """Return what another attempt would do, and which holders it would use (R20, R21)."""
     blamed = attempts.blamed_in(request.ceremonies.all())
-    goes_on = must_go_on(request)
+    same_ceremony = must_go_on(request)
     dealers = attempts.dealers_for(request, blamed) or ()
     eligible = intent_of(request.intent).eligible
     return {
         "possible": request.retryable,
-        "same_ceremony": goes_on,
+        "same_ceremony": same_ceremony,
         "attempts_left": MAX_ATTEMPTS - request.attempt,
         "dealers": list(dealers),
         "leaves_out": sorted(blamed.anybody & set(eligible) - set(dealers)),
@@ -256,22 +258,22 @@ def _retry(request: TssRequest) -> RetryPlan:
 
 
 def _nodes(request: TssRequest, node_ids: list[str], names: dict[str, str]) -> list[WaitReason]:
-    """What keeps these nodes: away, too old, or refusing."""
+    """Return the wait reasons for those of the nodes that are offline, are outdated or have refused."""
     nodes = Node.objects.in_bulk(node_ids)
-    away = [node_id for node_id in node_ids if not online(nodes[node_id])]
+    offline = [node_id for node_id in node_ids if not online(nodes[node_id])]
     minimum = intent_of(request.intent).min_software
     old = [node_id for node_id in node_ids if version_of(nodes[node_id].software) < version_of(minimum)]
     reasons = []
-    if away:
+    if offline:
         reasons.append(
-            _reason("node_offline", f"the nodes of {_named(away, names)} have not called lately", away)
+            _reason("node_offline", f"the nodes of {_named(offline, names)} have not called lately", offline)
         )
     if old:
-        words = f"the nodes of {_named(old, names)} run software older than {minimum}"
-        reasons.append(_reason("software_too_old", words, old))
+        message = f"the nodes of {_named(old, names)} run software older than {minimum}"
+        reasons.append(_reason("software_too_old", message, old))
     for refusal in Refusal.objects.filter(request=request, node__in=node_ids).order_by("received_at"):
-        words = f"{names[refusal.node_id]}'s node will not take part: {refusal.message}"
-        reasons.append(_reason("node_refused", words, [refusal.node_id], refusal_code=refusal.code))
+        message = f"{names[refusal.node_id]}'s node will not take part: {refusal.message}"
+        reasons.append(_reason("node_refused", message, [refusal.node_id], refusal_code=refusal.code))
     return reasons
 
 

@@ -1,4 +1,4 @@
-"""Everything that happened to a request, in the order in which it happened."""
+"""The timeline of a request: all its events in chronological order."""
 
 from django.db.models import Count, Max
 
@@ -13,9 +13,9 @@ _NODE = "node:"
 
 
 def timeline(request: TssRequest) -> Timeline:
-    """`entries`, oldest first: transitions and notes, ceremonies, complete rounds, statements about sets."""
+    """Return the request's events, ceremonies, complete rounds and share statements, oldest first."""
     names = names_by_node(request)
-    # By time, and among equal times in the order of the versions.
+    # The sort is stable, so events with the same time stay in version order.
     entries = sorted(
         [*_events(request, names), *_ceremonies(request), *_rounds(request), *_statements(request, names)],
         key=lambda entry: entry["time"],
@@ -58,8 +58,8 @@ def _ceremonies(request: TssRequest) -> list[TimelineEntry]:
 
 
 def _rounds(request: TssRequest) -> list[TimelineEntry]:
-    ceremonies = {each.pk: each for each in request.ceremonies.all()}
-    heard = (
+    ceremonies = {ceremony.pk: ceremony for ceremony in request.ceremonies.all()}
+    round_counts = (
         Message.objects.filter(ceremony__request=request, type=ROUND_MESSAGE)
         .values("ceremony", "round")
         .annotate(count=Count("pk"), last=Max("received_at"))
@@ -70,7 +70,7 @@ def _rounds(request: TssRequest) -> list[TimelineEntry]:
             "kind": "round_complete",
             "detail": {"session_id": row["ceremony"], "round": row["round"] + 1},
         }
-        for row in heard
+        for row in round_counts
         if row["count"] == rounds.expected(ceremonies[row["ceremony"]], row["round"])
     ]
 

@@ -1,1 +1,1 @@
-"""How a request is voted on, lives and ends."""
+"""The request state machine: transitions, preconditions, expiry, and the effects of a successful request."""

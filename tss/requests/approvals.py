@@ -1,4 +1,4 @@
-"""The decisions about a request and its voters, read with it or known to whoever has just written them."""
+"""A cache of a request's approvals and voters, stored on the `TssRequest` instance to save queries."""
 
 from collections.abc import Sequence
 from operator import attrgetter
@@ -16,21 +16,20 @@ def query(requests: Sequence[str]) -> BoundQuery:
 
 
 def read_approvals(*requests: TssRequest) -> None:
-    """From now on `approvals_of` each asks no more."""
+    """Load the approvals of these requests in one query, and cache them for `approvals_of`."""
     rows = _OF(requests=[request.pk for request in requests]) if requests else []
     for request in requests:
         know_approvals(request, [row for row in rows if row.request_id == request.pk])
 
 
 def approvals_of(request: TssRequest) -> list[Approval]:
-    """All decisions about the request, in the order in which they came: as they are known or prefetched,
-    or as they are now."""
-    known = vars(request).get("_approvals")
-    return sorted(request.approvals.all(), key=attrgetter("pk")) if known is None else list(known)
+    """Return all decisions on the request in order of arrival, from the cache, a prefetch or the database."""
+    cached = vars(request).get("_approvals")
+    return sorted(request.approvals.all(), key=attrgetter("pk")) if cached is None else list(cached)
 
 
 def know_approvals(request: TssRequest, rows: list[Approval] | None) -> None:
-    """These are all decisions about the request now; None: they are not known any more."""
+    """Cache `rows` as the complete list of the request's decisions. None clears the cache."""
     for row in rows or ():
         row.request = request
     vars(request)["_approvals"] = rows
@@ -46,20 +45,22 @@ def voters_queries(request: TssRequest) -> list[BoundQuery]:
 
 
 def voters_of(request: TssRequest) -> dict[str, Voter]:
-    """Everybody that the request is shown to, by node id. Who they are and how they count never changes."""
-    known = _known_voters(request)
-    return know_voters(request, _VOTERS(request=request.pk)) if known is None else known
+    """Return the request's voters and notified holders by node id. Their roles never change, so they are
+    cached.
+    """
+    cached = _known_voters(request)
+    return know_voters(request, _VOTERS(request=request.pk)) if cached is None else cached
 
 
 def know_voters(request: TssRequest, rows: Sequence[Voter]) -> dict[str, Voter]:
-    """These are its voters."""
+    """Cache `rows` as the request's voters, and return them by node id."""
     for row in rows:
         row.request = request
-    vars(request)["_voters"] = known = {row.node_id: row for row in rows}
-    return known
+    vars(request)["_voters"] = cached = {row.node_id: row for row in rows}
+    return cached
 
 
 def _known_voters(request: TssRequest) -> dict[str, Voter] | None:
-    known: dict[str, Voter] | None = vars(request).get("_voters")
+    cached: dict[str, Voter] | None = vars(request).get("_voters")
     prefetched = vars(request).get("_prefetched_objects_cache", {}).get("voters")
-    return know_voters(request, list(prefetched)) if known is None and prefetched is not None else known
+    return know_voters(request, list(prefetched)) if cached is None and prefetched is not None else cached

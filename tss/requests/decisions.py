@@ -1,4 +1,6 @@
-"""What holders' nodes decide: signed approvals, rejections and withdrawals, and refusals to take part."""
+"""Verification of the nodes' signed approvals, rejections and withdrawals, and of their refusals to take
+part.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
@@ -34,13 +36,14 @@ from wire.fields import Fields
 from wire.identity import HolderCard
 from wire.limits import MAX_CODE, MAX_REASON
 
-# A node may change its mind while its operator puts things right, but not fill the log.
+# A node may change its refusal while its operator fixes the problem, but it must not fill the log.
 _MAX_REFUSALS = 20
-# A node with these refusals has no good share to deal from, but may still receive one (R30).
+# A node that refuses with these codes has no valid share to deal from, but can still receive a share (R30).
 _CANNOT_DEAL = ("quarantined", "no_share")
-# Among how many of a node's newest requests the one is looked for that a wrong signature belongs to.
+# This many of a node's newest requests are searched for the request to which a wrong signature belongs.
 _MAX_CANDIDATES = 20
-# The request first: the server might else go through all that the node was ever asked.
+# The subquery finds the request first. Otherwise Postgres might scan all requests that the node ever voted
+# on.
 _VOTER = CompiledQuery(
     lambda node, digest: Voter.objects.select_related("request").filter(
         node=node, request=TssRequest.objects.filter(digest=digest).values("pk")[:1]
@@ -53,42 +56,43 @@ _VOTERS = CompiledQuery(lambda digest: Voter.objects.filter(request__digest=dige
 _APPROVALS = CompiledQuery(lambda digest: Approval.objects.filter(request__digest=digest).order_by("pk"))
 
 
-def take(said: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[int, Exception]:
-    """Take signed decisions, each from a node. The same bytes again change nothing; only a withdrawal comes
-    after an approval.
+def take(submitted: Sequence[tuple[Node, Json]], early: Sequence[str] = ()) -> dict[int, Exception]:
+    """Verify and count the decisions that nodes submit, and return the errors by position in `submitted`.
 
-    The approval that wins the last vote approves the request, a rejection ends it, a withdrawal takes an
-    approval back. early: what came with each (Approval.early). Returns what was refused, by place in `said`.
+    The approval that wins the last vote approves the request, a rejection ends it, and a withdrawal revokes
+    an approval. Repeating a decision changes nothing, and only a withdrawal may follow an approval. `early`
+    has each decision's early messages (`Approval.early`).
     """
     refused: dict[int, Exception] = {}
     approvals: dict[int, wire_approval.Approval] = {}
-    for place, (node, value) in enumerate(said):
+    for position, (node, value) in enumerate(submitted):
         try:
-            approvals[place] = wire_approval.Approval.from_json(value, "decision")
-            if approvals[place].node_id != node.tss_node_id:
+            approvals[position] = wire_approval.Approval.from_json(value, "decision")
+            if approvals[position].node_id != node.tss_node_id:
                 raise ItemRefused("foreign_node", "the decision is another node's")
         except REFUSALS as error:
-            refused[place] = error
-            approvals.pop(place, None)
+            refused[position] = error
+            approvals.pop(position, None)
     votes: dict[int, tuple[Voter, Ballot]] = {}
     requests = _load_requests(dict.fromkeys(each.digest.hex() for each in approvals.values()))
-    for place, approval in approvals.items():
-        node, request = said[place][0], requests.get(approval.digest.hex())
+    for position, approval in approvals.items():
+        node, request = submitted[position][0], requests.get(approval.digest.hex())
         try:
             voter = _voting(voters_of(request).get(node.pk) if request else None, node)
-            votes[place] = _vote(voter, approval, early[place] if early else "")
+            votes[position] = _vote(voter, approval, early[position] if early else "")
         except REFUSALS as error:
-            refused[place] = error
+            refused[position] = error
     outcomes = cast_all(list(votes.values())) if votes else []
     counted = zip(votes, outcomes, strict=True)
-    return refused | {place: refusal for place, refusal in counted if refusal is not None}
+    return refused | {position: refusal for position, refusal in counted if refusal is not None}
 
 
 def _load_requests(digests: Iterable[str]) -> dict[str, TssRequest]:
     """Return the requests that exist, by digest, each with its voters and approvals."""
-    # The request is read first: a decision that commits in between changes its version, and is noticed.
+    # The request is read first. A decision that commits in between changes its version, and is therefore
+    # noticed.
     results = execute_batch(
-        *(query.bind(digest=each) for each in digests for query in (_REQUEST, _VOTERS, _APPROVALS))
+        *(query.bind(digest=digest) for digest in digests for query in (_REQUEST, _VOTERS, _APPROVALS))
     )
     requests = {}
     for found, voters, approvals in zip(results[::3], results[1::3], results[2::3], strict=True):
@@ -100,8 +104,8 @@ def _load_requests(digests: Iterable[str]) -> dict[str, TssRequest]:
 
 
 def _vote(voter: Voter, approval: wire_approval.Approval, early: str) -> tuple[Voter, Ballot]:
-    """The decision once its signature is verified. Raises ItemRefused."""
-    # R9: the key comes from the roster of the request, not from what the node says today.
+    """Verify a decision's signature, and expire the request if it is overdue. Raises ItemRefused."""
+    # R9: the key comes from the request's roster, not from the node's current card.
     if not approval.verify(card_of(voter).signing_key):
         raise _not_signed(voter, approval)
     if timezone.now() >= voter.request.expires_at:
@@ -118,7 +122,7 @@ def _vote(voter: Voter, approval: wire_approval.Approval, early: str) -> tuple[V
 
 
 def refuse(*, node: Node, value: Json) -> None:
-    """Take a node's word that it does not take part; it ends a ceremony that needs the node.
+    """Record a node's refusal to take part in a request, and fail an open ceremony that needs the node.
 
     Raises ItemRefused or WireError.
     """
@@ -132,11 +136,13 @@ def refuse(*, node: Node, value: Json) -> None:
     def step(fresh: TssRequest) -> None:
         if fresh.state not in OPEN_STATES:
             return
-        before = Refusal.objects.filter(request=fresh, node=node).first()
-        if before is not None and (before.code, before.message) == (code, message):
+        previous = Refusal.objects.filter(request=fresh, node=node).first()
+        if previous is not None and (previous.code, previous.message) == (code, message):
             return
-        noted = RequestEvent.objects.filter(request=fresh, kind="refused", actor=Actor.of_node(node).label)
-        if noted.count() < _MAX_REFUSALS:
+        refusal_events = RequestEvent.objects.filter(
+            request=fresh, kind="refused", actor=Actor.of_node(node).label
+        )
+        if refusal_events.count() < _MAX_REFUSALS:
             Refusal.objects.update_or_create(
                 request=fresh,
                 node=node,
@@ -157,7 +163,7 @@ def refuse(*, node: Node, value: Json) -> None:
         .filter(request=voter.request_id, state=CeremonyState.OPEN, members__node=node)
         .first()
     )
-    # With all messages in, the members have their certificate (R25): refusing comes too late.
+    # Once all messages are present, the participants have their certificate (R25), and a refusal is too late.
     if ceremony is not None and ceremony.round < ceremony.rounds:
         supervisor.fail(
             ceremony,
@@ -169,12 +175,15 @@ def refuse(*, node: Node, value: Json) -> None:
 
 
 def voter_of(node: Node, digest: bytes) -> Voter:
-    """The node's place in the request. Whoever has none learns nothing (P08)."""
+    """Return the node's `Voter` row for the request with this digest. Raises ItemRefused if it has no vote.
+
+    A node that is not part of the request cannot tell whether the request exists (P08).
+    """
     return _voting(next(iter(_VOTER(node=node.pk, digest=digest.hex())), None), node)
 
 
 def _voting(voter: Voter | None, node: Node) -> Voter:
-    """Raises ItemRefused."""
+    """Return the voter, or raise ItemRefused if it is None or is only notified of the request."""
     if voter is None:
         raise ItemRefused("unknown_digest", "no request with this digest asks this node")
     if not (voter.source or voter.target):
@@ -184,7 +193,7 @@ def _voting(voter: Voter | None, node: Node) -> Voter:
 
 
 def card_of(voter: Voter) -> HolderCard:
-    """The voter's card as the request lists it. Raises ItemRefused where it lists none."""
+    """Return the voter's card from the request's rosters. Raises ItemRefused if it is not listed."""
     card = cards_of(voter.request).get(voter.node_id)
     if card is None:
         raise ItemRefused("unknown_digest", "no request with this digest asks this node")
@@ -192,7 +201,10 @@ def card_of(voter: Voter) -> HolderCard:
 
 
 def _not_signed(voter: Voter, approval: wire_approval.Approval) -> ItemRefused:
-    """P02: a good signature over another request's digest is worth an alarm, for somebody moved it here."""
+    """Audit a decision whose signature is invalid, and return the error for it.
+
+    A valid signature over another request's digest raises an alarm, because somebody has replayed it (P02).
+    """
     other = _meant(voter, approval)
     if other is None:
         if rationing.due((voter.node_id, "decision")):
@@ -204,7 +216,7 @@ def _not_signed(voter: Voter, approval: wire_approval.Approval) -> ItemRefused:
 
 
 def _meant(voter: Voter, approval: wire_approval.Approval) -> str | None:
-    """The request that the signature is really over, if it is another one that asks this node."""
+    """Return the id of another recent request of this node for which the signature is valid, or None."""
     others = Voter.objects.filter(node=voter.node).exclude(request=voter.request_id)
     newest = others.order_by("-request__created_at").values_list("request_id", "request__digest")
     for request_id, digest in newest[:_MAX_CANDIDATES]:
@@ -214,8 +226,8 @@ def _meant(voter: Voter, approval: wire_approval.Approval) -> str | None:
     return None
 
 
-def record(voter: Voter, act: str, why: str) -> None:
-    """Write an audit row about what was tried in a holder's name."""
+def record(voter: Voter, act: str, reason: str) -> None:
+    """Write an audit event for a denied or suspicious decision that was submitted in a holder's name."""
     Actor.of_node(voter.node).did(
-        act, f"tss_request:{voter.request_id}", {"reason": why}, voter.request.organisation_id
+        act, f"tss_request:{voter.request_id}", {"reason": reason}, voter.request.organisation_id
     )

@@ -1,6 +1,6 @@
-"""Requests that run no ceremony: what they change at the coordinator once they are approved (R12, R16).
+"""The effects of an approved PolicyChange or RoleChange on the coordinator's database (R12, R16).
 
-The nodes learn of them from later documents and judge them themselves.
+These requests run no ceremony. Nodes learn of them from later documents and verify them independently.
 """
 
 from django.utils import timezone
@@ -15,9 +15,9 @@ from wire.intent import CONVERTED
 
 
 def apply(request: TssRequest) -> None:
-    """Make the change of an approved decree, in the transaction of its success, which holds the vault.
+    """Apply an approved governance change, in the transaction that locks the vault and marks it Succeeded.
 
-    Raises Stale when somebody else changed what it changes.
+    Raises `Stale` if the policy or the Main group was changed concurrently.
     """
     if request.type == RequestType.POLICY_CHANGE:
         _change_policy(request)

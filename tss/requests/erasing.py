@@ -1,4 +1,4 @@
-"""What a successful Erase changes at the coordinator (R16)."""
+"""The effects of a successful Erase on the coordinator's database (R16)."""
 
 from datetime import UTC, datetime
 

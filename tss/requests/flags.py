@@ -1,7 +1,7 @@
-"""What people should look at again: words of those who could not give them any more (A15).
+"""Warnings for open requests whose requester or approvers have since lost their rights (A15).
 
-Nothing is undone by it. A holder's approval is a signature of a node that stands in the signed roster, and no
-change of accounts at this site takes it back; who doubts it cancels the request, or has the holder withdraw.
+A flag revokes nothing. An approval is the signature of a node in the signed roster, and no account change at
+the coordinator can undo it. A user who doubts it must cancel the request or have the holder withdraw.
 """
 
 from tss.documents import intent_of
@@ -15,7 +15,9 @@ from wire.fields import WireError
 
 
 def flags(request: TssRequest) -> list[Notice]:
-    """[{code, message, node_ids}] of an open request, as its people are now; reads `approvals`."""
+    """Return warnings about the approvers and the requester of an open request. Reads the request's
+    approvals.
+    """
     if request.state not in OPEN_STATES:
         return []
     return [*_of_approvers(request), *_of_the_requester(request)]
@@ -24,13 +26,13 @@ def flags(request: TssRequest) -> list[Notice]:
 def _of_approvers(request: TssRequest) -> list[Notice]:
     approved = {row.node_id for row in approvals_of(request) if row.decision == Decision.APPROVE}
     owned = Node.objects.filter(pk__in=approved, owner__isnull=False)
-    found = []
+    notices = []
     for node in owned.select_related("owner__user").order_by("pk"):
-        if node.owner is not None and (left := _left(node.owner)):
-            code, why = left
-            words = f"{node.name} has approved, but {node.owner.name}, who owns it, {why}"
-            found.append(_flag(f"approver_{code}", words, [node.pk]))
-    return found
+        if node.owner is not None and (lost_rights := _left(node.owner)):
+            code, reason = lost_rights
+            message = f"{node.name} has approved, but {node.owner.name}, who owns it, {reason}"
+            notices.append(_flag(f"approver_{code}", message, [node.pk]))
+    return notices
 
 
 def _of_the_requester(request: TssRequest) -> list[Notice]:
@@ -47,7 +49,7 @@ def _of_the_requester(request: TssRequest) -> list[Notice]:
 
 
 def _left(member: Member) -> tuple[str, str] | None:
-    """Why the member could not approve today, as a code and in words."""
+    """Return a code and a text that say why the member can no longer approve, or None if the member can."""
     if not member.user.is_active:
         return "disabled", "is disabled"
     if member.role not in VOTING_ROLES:

@@ -1,6 +1,7 @@
-"""Changes of groups and of a vault's first policy in which requests have a say.
+"""Changes to groups and to a vault's first policy that depend on the vault's requests.
 
-vaults/ makes the change. Here stands which requests forbid it, and what becomes of those that it overtakes.
+`vaults.services` makes each change. This module checks which open requests forbid it, and ends the requests
+that it invalidates.
 """
 
 from collections.abc import Mapping
@@ -17,7 +18,7 @@ from vaults.actors import Actor
 from vaults.errors import wrong_state
 from vaults.models import Group, GroupType, Holder, Vault
 
-# The caller names the group in the path, and nothing else.
+# This endpoint takes the group from the URL path, so errors name the path parameter.
 _IN_PATH = replace(COMPATIBLE, target="key_share_holder_group_id")
 
 
@@ -34,10 +35,10 @@ def delete_group(*, actor: Actor, group: Group) -> Group:
 def upgrade_group(
     *, actor: Actor, group: Group, original_main: str, accept_overlap: bool = False
 ) -> TssRequest:
-    """Ask for the group to become Main: the request that the holders of both groups approve (R16).
+    """Create the RoleChange that promotes the group to Main. Holders of both groups must approve (R16).
 
-    original_main: wire.intent.RETIRED or CONVERTED. Raises ServiceError 2029 for any group but a SigningGroup
-    that has shares; else as create_request.
+    `original_main` is `wire.intent.RETIRED` or `CONVERTED`. Raises ServiceError 2029 unless the group is a
+    Signing group with shares, and otherwise like `create_request`.
     """
     if group.type != GroupType.SIGNING:
         raise wrong_state(f"the group is a {group.type}: only a SigningGroup can be promoted")
@@ -55,9 +56,9 @@ def upgrade_group(
 
 
 def replace_holder(*, actor: Actor, holder: Holder, new_tss_node_id: str) -> Holder:
-    """Name the node that shall take a holder's place; open requests that no longer fit end at once.
+    """Set the node that will replace a holder, and end the waiting requests that this invalidates.
 
-    Raises ServiceError as vaults.services.replace_holder.
+    Raises ServiceError like `vaults.services.replace_holder`.
     """
     return vaults.replace_holder(
         actor=actor,
@@ -68,13 +69,13 @@ def replace_holder(*, actor: Actor, holder: Holder, new_tss_node_id: str) -> Hol
 
 
 def set_first_policy(*, actor: Actor, vault: Vault, changes: Mapping[str, object]) -> Vault:
-    """Change the policy of a vault that has no key and no KeyGen under way (R12).
+    """Change the policy of a vault that has no key and no KeyGen in progress (R12).
 
-    Raises ServiceError 2006 naming the field, 2029.
+    Raises ServiceError 2006 for an invalid field, or 2029.
     """
     with transaction.atomic():
         vaults.hold_vault(vault)
-        # A failed KeyGen may come back: its intent names the policy, and its members may hold shares.
+        # A failed KeyGen may be retried. Its intent names the policy, and its participants may hold shares.
         may_return = Q(state__in=OPEN_STATES) | Q(state=State.FAILED, retryable=True)
         under_way = TssRequest.objects.filter(may_return, vault=vault).first()
         if under_way is not None:

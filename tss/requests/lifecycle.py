@@ -1,8 +1,8 @@
-"""The life of a request: one table of transitions and one function that performs them.
+"""The request state machine: the table of transitions, and the function that performs them.
 
-A transition is a compare-and-swap on (id, state, version). Its event row, outbox row and audit row are
-written in the same transaction, so exactly one of {last approval, reject, withdraw, cancel, expiry} wins and
-the others leave no trace.
+A transition is a compare-and-swap on (id, state, version). Its timeline event, webhook event and audit event
+are written in the same transaction. Exactly one of a concurrent last approval, rejection, withdrawal,
+cancellation and expiry therefore wins, and the others leave no trace.
 """
 
 import uuid
@@ -60,30 +60,31 @@ T = TypeVar("T")
 
 _BEFORE_RUNNING = frozenset({State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE})
 
-# docs/development.md draws it. A state without an entry is final.
+# docs/development.md has a diagram of this table. A state without an entry is final.
 TRANSITIONS: dict[State, frozenset[State]] = {
     State.AWAITING_APPROVAL: _BEFORE_RUNNING | {State.APPROVED},
-    # Back to AwaitingApproval: a holder withdrew its approval.
+    # A request returns to AwaitingApproval when a holder withdraws its approval.
     State.APPROVED: _BEFORE_RUNNING | {State.RUNNING, State.AWAITING_APPROVAL},
     State.RUNNING: frozenset({State.SUCCEEDED, State.FAILED}),
-    # A retry is a new attempt with a new session id, or goes on with a ceremony that all have prepared; what
-    # was missing of that one may also come late, and completes it without a retry (R26).
+    # A retry starts a new attempt with a new session id, or resumes a stalled ceremony. The missing messages
+    # of a stalled ceremony may also arrive late and complete it without a retry (R26).
     State.FAILED: frozenset({State.APPROVED, State.SUCCEEDED}),
 }
-# Open and not running: what can still be called off.
+# A request in these states is open but not running, so it can still be cancelled.
 STOPPABLE = (State.AWAITING_APPROVAL, State.APPROVED)
 
 _ENDS = {State.SUCCEEDED: "succeeded"} | dict.fromkeys((State.FAILED, *_BEFORE_RUNNING), "failed")
 _MAX_REASON = 500
-# What came with the approvals is in the mailbox by then, or of no use.
+# Once a request starts or ends, its early messages are either in the mailbox or useless.
 _NO_LONGER_EARLY = "UPDATE tss_approval SET early = '' WHERE request_id = %s AND early <> ''"
-# Of k decisions at once one wins each time, so the last needs k tries; no process runs more at once.
+# One of k concurrent decisions wins each try, so the last needs k tries. No process runs more than this at
+# once.
 _MAX_TRIES = 64
 _FRESH = CompiledQuery(
     lambda requests: TssRequest.objects.select_related("target_group").filter(pk__in=requests)
 )
-# What tells whether a request is still as it was read. The time too: a database that went back to an older
-# dump gives versions anew.
+# These columns show whether a request has changed since it was read. The time is included because a database
+# restored from an older dump reuses version numbers.
 _STAMP = ("id", "version", "updated_at")
 _GROUP_STAMP = ("status", "type", "manifest_hash", "retired_at")
 _STAMPS = CompiledQuery(
@@ -94,7 +95,7 @@ _STAMPS = CompiledQuery(
         .values_list(*_STAMP, *(f"target_group__{name}" for name in _GROUP_STAMP))
     )
 )
-# Requests whose rows this transaction has locked: nobody else changes them until it ends.
+# This holds the ids of the requests whose rows the current transaction has locked.
 _held: ContextVar[frozenset[str]] = ContextVar("requests held", default=frozenset())
 
 
@@ -110,13 +111,15 @@ def transition(
     proven: bool = False,
     rows: Callable[[], None] | None = None,
 ) -> TssRequest:
-    """Move `request` from the state and version in which the caller read it to `to`.
+    """Move `request` to the state `to`, by compare-and-swap on the state and version that the caller read.
 
-    retryable: of a failure, whether another attempt can help; same_attempt: of a retry, that it goes on with
-    the ceremony that failed (R26); proven: its holders have signed that it came to this, whatever state these
-    rows went back to (tss.restoring); rows: writes what belongs to the transition, after the swap and before
-    the audit row. Raises Stale when somebody else won, ServiceError 2029 when the table does not allow it; an
-    error undoes the caller's transaction as a whole.
+    `retryable` says whether another attempt can help after a failure. `same_attempt` makes a retry resume the
+    stalled ceremony (R26). `proven` skips the transition table, because the holders' signatures prove an
+    outcome that a restored database has lost (`tss.restoring`). `rows` writes related rows, after the swap
+    and before the audit event.
+
+    Raises `Stale` if another transaction won, or ServiceError 2029 if the table forbids the transition. Any
+    error rolls back the caller's whole transaction.
     """
     current = State(request.state)
     if not proven and to not in TRANSITIONS.get(current, frozenset()):
@@ -150,12 +153,12 @@ def transition(
 
 
 def end_key(request_id: str) -> str:
-    """What rings when the request ends (runtime.wakeups)."""
+    """Return the wake-up key (`runtime.wakeups`) that is notified when the request ends."""
     return f"end:{request_id}"
 
 
 def opened(request: TssRequest, actor: Actor) -> None:
-    """Record that the request was made; call inside the transaction that made it."""
+    """Write the timeline, webhook and audit events of a new request, in the transaction that creates it."""
     with batched_writes():
         _event(request, kind="created", actor=actor, detail={})
         _emit(request, "created")
@@ -163,24 +166,29 @@ def opened(request: TssRequest, actor: Actor) -> None:
 
 
 def add(row: Model) -> None:
-    """Write a new row that belongs to a change of a request, with that."""
+    """Queue the INSERT of a row, to be written in one batch with the pending changes of requests."""
     _CHANGES.add(row)
 
 
 def alter(model: type[Model], as_read: Mapping[str, Any], changes: Mapping[str, Any]) -> None:
-    """Change a row that belongs to one, with that; where the row is another by then all is done again."""
+    """Queue a compare-and-swap UPDATE of a row that belongs to a request.
+
+    If the row no longer matches `as_read` when the batch is written, `Stale` is raised and the transaction is
+    retried.
+    """
     _CHANGES.add(_Condition(update_sql(model, as_read, changes, "RETURNING 1")))
 
 
 def also(statement: RawSql) -> None:
-    """Run it with the changes of requests."""
+    """Queue an SQL statement, to be run in one batch with the pending changes of requests."""
     _CHANGES.add(statement)
 
 
 def note(*, request: TssRequest, kind: str, actor: Actor, detail: dict[str, Any]) -> TssRequest:
-    """Record something that leaves the state alone, by the same swap: concurrent decisions serialise here.
+    """Record an event that does not change the request's state, with its webhook and audit events.
 
-    Raises Stale when somebody else changed the request first.
+    It increments the version by compare-and-swap, which serializes concurrent decisions. Raises `Stale` if
+    another transaction changed the request first.
     """
     with transaction.atomic(savepoint=False), _changing(request):
         _swap(request)
@@ -196,19 +204,19 @@ def with_fresh(
     *,
     locks: Sequence[RawSql] = (),
 ) -> T:
-    """Run `step` on the fresh request in one transaction, again and again while it is Stale.
+    """Load the request and run `step` on it in a transaction, retrying whenever `Stale` is raised.
 
-    The request comes with its approvals: whoever adds one changes the version, so they are as fresh as it is.
-    locks: taken before it is read. Raises TssRequest.DoesNotExist; ServiceError 2000 when the request never
-    comes to rest.
+    The `locks` are taken before the request is read. The approvals are loaded with the request; adding an
+    approval changes the version, so they are equally fresh. Raises TssRequest.DoesNotExist, or ServiceError
+    2000 if every try conflicts.
     """
 
     def read_and_step() -> T:
         rows = _FRESH.bind(requests=[request_id])
-        *_, found, decided = execute_batch(*locks, rows, approvals.query([request_id]))
+        *_, found, approval_rows = execute_batch(*locks, rows, approvals.query([request_id]))
         if not found:
             raise TssRequest.DoesNotExist
-        approvals.know_approvals(found[0], decided)
+        approvals.know_approvals(found[0], approval_rows)
         return step(found[0])
 
     return _tried(read_and_step)
@@ -221,35 +229,39 @@ def with_all(
     sharing: Collection[uuid.UUID] = (),
     asking: Sequence[BoundQuery] = (),
 ) -> T:
-    """As `with_fresh`, for several requests that the caller has: for the step each is as its row is.
+    """Lock already loaded requests and run `step` in a transaction, retrying like `with_fresh`.
 
-    They are read anew only where they have changed. Such steps of one request wait for each other, where the
-    database can lock a row, rather than do their work in vain. Not for a step that holds a vault, which
-    others hold before the request.
-    sharing: vaults that have to stay as they are meanwhile; asking: what else the step is going to ask.
+    Requests that changed since they were read are reloaded in place. On a database with row locks, concurrent
+    steps on one request wait for each other instead of conflicting. The vaults in `shared_vaults` get a
+    shared lock, and the `queries` that the step will run are preloaded.
+
+    The step must not lock a vault exclusively, because other transactions lock the vault before the request.
     """
     locks = [statement for each in sorted(sharing) for statement in vaults.sharing_vault(each)]
     ids = sorted({each.pk for each in requests})
 
     def compare_and_step() -> T:
-        # A request without its approvals will be read again in any case.
+        # A request without cached approvals will be reloaded in any case.
         incomplete = [each for each in requests if not approvals.knows_approvals(each)]
         expected = (*asking, *_fresh_queries(incomplete))
         with preload(*expected, first=(*locks, _STAMPS.bind(requests=ids))) as (*_, stamps):
             _read_anew([each for each in requests if _stamp(each) not in stamps])
             return step()
 
-    def forget() -> None:
+    def clear_cached_approvals() -> None:
         for each in requests:
             approvals.know_approvals(each, None)
 
-    return _tried(compare_and_step, held=ids, undone=forget)
+    return _tried(compare_and_step, held=ids, undone=clear_cached_approvals)
 
 
 def _tried(
     step: Callable[[], T], *, held: Collection[str] = (), undone: Callable[[], None] = lambda: None
 ) -> T:
-    """held: the requests that the step locks first; undone: after each transaction that has failed."""
+    """Run `step` in a transaction, and retry it whenever it raises `Stale`.
+
+    `locked_ids` are the requests that the step locks first. `on_rollback` runs after each failed transaction.
+    """
     for _ in range(_MAX_TRIES):
         token = _held.set(_held.get().union(held))
         try:
@@ -265,7 +277,7 @@ def _tried(
 
 
 def _stamp(request: TssRequest) -> tuple[Any, ...] | None:
-    """None where not all of it is known."""
+    """Return the values that show whether the request has changed, or None without cached approvals."""
     if not approvals.knows_approvals(request):
         return None
     group = request.target_group
@@ -279,23 +291,23 @@ def _fresh_queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
 
 
 def _read_anew(requests: Sequence[TssRequest]) -> None:
-    """In their place, for whoever else has them. Raises TssRequest.DoesNotExist."""
+    """Reload the requests in place, so that all references see them. Raises TssRequest.DoesNotExist."""
     if not requests:
         return
     queries = _fresh_queries(requests)
     with preload(*queries):
-        found, decided = (query() for query in queries)
+        found, approval_rows = (query() for query in queries)
     rows = {each.pk: each for each in found}
     for request in requests:
         if request.pk not in rows:
             raise TssRequest.DoesNotExist
         vars(request).update(vars(rows[request.pk]))
-        approvals.know_approvals(request, [each for each in decided if each.request_id == request.pk])
+        approvals.know_approvals(request, [each for each in approval_rows if each.request_id == request.pk])
 
 
 @dataclass
 class _Swap:
-    """What becomes of a request that is in this state and version."""
+    """A pending update of a request, which applies only if the row still has this state and version."""
 
     request: str
     state: str
@@ -305,12 +317,13 @@ class _Swap:
 
 @dataclass
 class _Condition:
-    """What has to find its row."""
+    """A pending statement that must match a row; otherwise `Stale` is raised."""
 
     statement: RawSql
 
 
 def _swap(request: TssRequest, **changes: Any) -> None:
+    """Apply the changes and increment the version. The UPDATE is deferred if the request's row is locked."""
     changes |= {"version": request.version + 1, "updated_at": timezone.now()}
     swap = _Swap(request.pk, request.state, request.version, changes)
     if request.pk in _held.get():
@@ -331,29 +344,29 @@ def changes() -> Iterator[None]:
 
 
 def _changing(request: TssRequest) -> AbstractContextManager[object]:
-    """The rows of a request that is held wait until it is not."""
+    """Return the write batch for changing the request. A locked request's writes wait for the outer batch."""
     return batched_writes() if request.pk in _held.get() else changes()
 
 
 def _write(changes: "list[_Change]") -> WriteSteps:
-    """One UPDATE for each request, one INSERT for each model, and what else goes with them."""
+    """Write the queued changes: one UPDATE per request, one INSERT per model, and other statements."""
     swaps: dict[str, _Swap] = {}
     rows: dict[type[Model], list[Model]] = {}
     conditions: list[RawSql] = []
     others: list[RawSql] = []
-    for each in changes:
-        match each:
+    for change in changes:
+        match change:
             case _Swap():
-                swaps.setdefault(each.request, each).changes |= each.changes
+                swaps.setdefault(change.request, change).changes |= change.changes
             case _Condition():
-                conditions.append(each.statement)
+                conditions.append(change.statement)
             case RawSql():
-                others.append(each)
+                others.append(change)
             case _:
-                rows.setdefault(type(each), []).append(each)
-    certain = [*map(_swapped, swaps.values()), *conditions]
-    won = yield [*certain, *map(insert_sql, rows.values()), *others]
-    if not all(won[: len(certain)]):
+                rows.setdefault(type(change), []).append(change)
+    required = [*map(_swapped, swaps.values()), *conditions]
+    results = yield [*required, *map(insert_sql, rows.values()), *others]
+    if not all(results[: len(required)]):
         raise Stale
 
 
@@ -376,23 +389,23 @@ def _event(request: TssRequest, *, kind: str, actor: Actor, detail: dict[str, An
     )
 
 
-def _emit(request: TssRequest, what: str) -> None:
-    # The vendor's consumers know its own three types only.
+def _emit(request: TssRequest, action: str) -> None:
+    # Webhook consumers written for Cobo know only its three request types.
     family = "wallets.mpc" if request.type in COMPATIBLE_TYPES else "quorate"
     outbox.emit(
         organisation_id=str(request.organisation_id),
-        type=f"{family}.tss_request.{what}",
+        type=f"{family}.tss_request.{action}",
         data={"data_type": "TSSRequest", **serialize_request(request)},
         resource_version=request.version,
     )
 
 
-def _audit(request: TssRequest, actor: Actor, what: str, detail: dict[str, Any]) -> None:
-    actor.did(f"tss_request.{what}", f"tss_request:{request.id}", detail, request.organisation_id)
+def _audit(request: TssRequest, actor: Actor, action: str, detail: dict[str, Any]) -> None:
+    actor.did(f"tss_request.{action}", f"tss_request:{request.id}", detail, request.organisation_id)
 
 
 def _call_worker(request: TssRequest) -> None:
-    # What has begun in the same transaction needs none.
+    # A request that has started in the same transaction needs no worker.
     if request.state == State.APPROVED:
         jobs.deliver(jobs.JobKind.START_CEREMONY, request.id)
 

@@ -1,4 +1,4 @@
-"""Why a request's intent cannot come true any more: asked before it starts and before its result counts."""
+"""Preconditions of a request: checks that its intent can still be carried out."""
 
 import uuid
 
@@ -14,7 +14,7 @@ from wire.fields import WireError
 from wire.freeze import STOPPED
 from wire.intent import Intent
 
-# What the groups must be for each type: (source, target).
+# These are the group types that the source group may have, by request type.
 _SOURCES = {
     RequestType.KEY_GEN_FROM_KEY_GROUP: (GroupType.MAIN,),
     RequestType.RECOVERY: (GroupType.RECOVERY,),
@@ -37,30 +37,30 @@ _VALID = CompiledQuery(
 
 
 def obstacle(request: TssRequest) -> str:
-    """Why the intent cannot come true any more, or "".
+    """Return why the request can no longer be carried out, or "" if it still can.
 
-    Share sets and keys count until the result is published. Policy, roster and votes count until the ceremony
-    runs: then the nodes have judged them themselves, and only a later share set can stand in its way.
+    Share sets and keys are checked until the result is published. Freezes, policy, roster and votes are
+    checked only until the ceremony runs, because the nodes have then verified them themselves.
     """
     try:
         intent = intent_of(request.intent)
-        facts = _sets(request, intent) or _groups(request, intent)
-        if facts or request.state == State.RUNNING:
-            return facts
-        words = _freeze(request) or _policy(request) or _roster(request, intent) or _votes(request)
-        return "" if words and must_go_on(request) else words
+        state_problem = _sets(request, intent) or _groups(request, intent)
+        if state_problem or request.state == State.RUNNING:
+            return state_problem
+        problem = _freeze(request) or _policy(request) or _roster(request, intent) or _votes(request)
+        return "" if problem and must_go_on(request) else problem
     except (CanonicalError, WireError) as error:
         return f"its stored documents are damaged: {error}"
 
 
 def queries(request: TssRequest, intent: Intent) -> list[BoundQuery]:
     """Return the queries that `obstacle` runs for every request, for `preload`."""
-    asked = [
+    common = [
         _ACTIVE.bind(groups=list(_named(request, intent))),
         _UNCHANGED.bind(vault=request.vault_id, policy=request.policy),
         freezes.of_vault(request.vault_id),
     ]
-    return [*asked, _VALID.bind(group=request.source_group_id)] if request.source_group_id else asked
+    return [*common, _VALID.bind(group=request.source_group_id)] if request.source_group_id else common
 
 
 def root_keys(vault_id: uuid.UUID) -> dict[str, str]:
@@ -77,19 +77,26 @@ def main_groups(vault_id: uuid.UUID) -> set[uuid.UUID]:
 
 
 def must_go_on(request: TssRequest) -> bool:
-    """Whether all members have prepared their shares and some may use them: nobody calls that off (R26)."""
+    """Return whether the request has a stalled ceremony, which must be completed and cannot be cancelled.
+
+    All participants have then prepared their shares, and some may already use them (R26).
+    """
     return request.ceremonies.filter(state=CeremonyState.STALLED).exists()
 
 
 def unfinished_dealing(group: Group) -> str:
     """Return why the group cannot be erased yet, or "": its holders have dealt shares that may be in use."""
     stalled = Ceremony.objects.filter(state=CeremonyState.STALLED, request__source_group=group)
-    found = stalled.exclude(request__target_group=group).values_list("request", flat=True).first()
-    return f"the group deals the new shares of TSS request {found}: retry that one first" if found else ""
+    request_id = stalled.exclude(request__target_group=group).values_list("request", flat=True).first()
+    return (
+        f"the group deals the new shares of TSS request {request_id}: retry that one first"
+        if request_id
+        else ""
+    )
 
 
 def _named(request: TssRequest, intent: Intent) -> dict[str, tuple[str, str]]:
-    """Group -> what the intent calls it, and its share set."""
+    """Return a description and the certificate hash of each share set that the intent names, by group id."""
     named = {str(request.target_group_id): ("target group", intent.target.certificate_hash.hex())}
     for retired in intent.retires:
         named.setdefault(retired.group_id, ("group to be retired", retired.certificate_hash.hex()))
@@ -99,20 +106,23 @@ def _named(request: TssRequest, intent: Intent) -> dict[str, tuple[str, str]]:
 
 
 def _sets(request: TssRequest, intent: Intent) -> str:
-    """Test 47: a share set that the intent names was superseded."""
+    """Return a reason if a share set that the intent names has been superseded, else "" (test 47)."""
     named = _named(request, intent)
-    held = {str(group_id): hash for group_id, hash in _ACTIVE(groups=list(named))}
+    active = {str(group_id): hash for group_id, hash in _ACTIVE(groups=list(named))}
     if intent.type == RequestType.ERASE:
         # A retired group has no active set, and its nodes may still hold the last one.
         sets = ShareSet.objects.filter(group=request.target_group_id).order_by("-epoch")
-        held[intent.target.group_id] = sets.values_list("certificate_hash", flat=True).first() or ""
-    for group_id, (what, expected) in named.items():
-        if held.get(group_id, "") != expected:
-            return f"the {what} has another share set meanwhile"
+        active[intent.target.group_id] = sets.values_list("certificate_hash", flat=True).first() or ""
+    for group_id, (description, expected) in named.items():
+        if active.get(group_id, "") != expected:
+            return f"the {description} has another share set meanwhile"
     return ""
 
 
 def _groups(request: TssRequest, intent: Intent) -> str:
+    """Return a reason if the target or source group has changed in a way that invalidates the intent, else
+    "".
+    """
     target = request.target_group
     if intent.type == RequestType.ERASE:
         return _source(request, intent) or unfinished_dealing(target)
@@ -132,7 +142,7 @@ def _groups(request: TssRequest, intent: Intent) -> str:
 
 
 def _same_seats(first: str, second: str) -> bool:
-    """Whether two rosters differ in the versions of cards only."""
+    """Return whether two manifests have the same holders, threshold and role, ignoring card versions."""
     seats = [(each.node_ids, each.threshold, each.role) for each in map(manifest_of, (first, second))]
     return seats[0] == seats[1]
 
@@ -153,19 +163,22 @@ def _source(request: TssRequest, intent: Intent) -> str:
 
 
 def _freeze(request: TssRequest) -> str:
-    found = freezes.standing(request.vault_id) if request.type in STOPPED else None
-    return f"{found.node.name} has frozen the vault" if found else ""
+    freeze = freezes.standing(request.vault_id) if request.type in STOPPED else None
+    return f"{freeze.node.name} has frozen the vault" if freeze else ""
 
 
 def _policy(request: TssRequest) -> str:
-    # P12: what was approved is approved under the policy that the intent names, and no other.
+    # P12: an approval is valid only under the policy that the intent names.
     unchanged = _UNCHANGED(vault=request.vault_id, policy=request.policy)
     return "" if unchanged else "the vault's policy changed meanwhile"
 
 
 def _roster(request: TssRequest, intent: Intent) -> str:
-    """P13: holders that are being replaced must be exactly those that the intent replaces, and every holder's
-    card is still the one that the roster lists (R7)."""
+    """Return a reason if the target roster is outdated, else "".
+
+    The holders that are being replaced must be exactly those that the intent replaces (P13), and the roster
+    must list every holder's latest card (R7).
+    """
     if not intent.makes_shares:
         return ""
     roster = manifest_of(request.manifest)
@@ -183,21 +196,22 @@ def _roster(request: TssRequest, intent: Intent) -> str:
     for replacement in intent.replaces:
         if changed.get(replacement.old) != replacement.new:
             return f"{replacement.old} is not being replaced by {replacement.new} any more"
-    kept = set(changed) & set(roster.node_ids)
-    return f"{min(kept)} is being replaced meanwhile" if kept else ""
+    still_listed = set(changed) & set(roster.node_ids)
+    return f"{min(still_listed)} is being replaced meanwhile" if still_listed else ""
 
 
 def _votes(request: TssRequest) -> str:
+    """Return a reason if too few holders remain to win one of the request's votes, else ""."""
     valid: set[str] | None = None
     for tally in tallies(request):
-        able = tally.counting
+        usable = tally.counting
         if tally.vote.side == SOURCE:
             if valid is None:
                 valid = set(_VALID(group=request.source_group_id))
-            able = tuple(node_id for node_id in able if node_id in valid)
-        if len(able) < tally.vote.needed:
+            usable = tuple(node_id for node_id in usable if node_id in valid)
+        if len(usable) < tally.vote.needed:
             return (
                 f"the vote of the {tally.vote.side} holders cannot be won any more: it needs "
-                f"{tally.vote.needed} of {len(tally.vote.node_ids)}, and {len(able)} can still be counted"
+                f"{tally.vote.needed} of {len(tally.vote.node_ids)}, and {len(usable)} can still be counted"
             )
     return ""

@@ -1,4 +1,4 @@
-"""What people decide with their passkeys: verified here as every node verifies it again (R7, R9)."""
+"""Verification of the votes that members sign with passkeys. Every node verifies them again (R7, R9)."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -20,49 +20,52 @@ from wire.canonical import Json
 from wire.identity import HolderCard
 from wire.passkey import PasskeyApproval
 
-# Among how many of a holder's newest requests the one is looked for that a vote was really for.
+# This many of a holder's newest requests are searched for the request to which a wrong signature belongs.
 _MAX_CANDIDATES = 20
 
 
 def vote(*, actor: Actor, node: Node, value: Json, then: Callable[[int], None]) -> None:
-    """Take a vote that a person signed for the holder `node`.
+    """Verify and count a passkey vote for the holder `node`.
 
-    then: runs in the transaction of the vote, with the authenticator's counter.
-
-    An approval counts once the holder's node has approved as well, a rejection or withdrawal at once (R13).
-    The caller has checked that the actor may speak for the holder. Raises ItemRefused, or WireError for a
+    An approval counts once the holder's node has approved too; a rejection or withdrawal counts immediately
+    (R13). `on_counted` runs in the vote's transaction and receives the authenticator's signature counter. The
+    caller must have checked that the actor may vote for the holder. Raises ItemRefused, or WireError for a
     malformed value.
     """
-    given = PasskeyApproval.from_json(value, "vote")
-    if given.node_id != node.tss_node_id:
+    approval = PasskeyApproval.from_json(value, "vote")
+    if approval.node_id != node.tss_node_id:
         raise ItemRefused("foreign_node", "the vote is another holder's")
-    voter = voter_of(node, given.digest)
+    voter = voter_of(node, approval.digest)
     request = voter.request
     try:
-        counter = check_passkey(given, intent_of(request.intent), given.digest, cards_of(request))
+        counter = check_passkey(approval, intent_of(request.intent), approval.digest, cards_of(request))
     except PasskeyError as error:
-        raise _refused(voter, given, error) from None
-    # The roster is of the day when the request was made; what was taken off the card since counts no more.
-    if HolderCard.from_json(node.holder_card).credential(given.credential_id) is None:
+        raise _refused(voter, approval, error) from None
+    # The roster dates from the request's creation. A passkey that was removed from the card since then does
+    # not count.
+    if HolderCard.from_json(node.holder_card).credential(approval.credential_id) is None:
         raise _refused(
-            voter, given, PasskeyError("former_credential", "the passkey is on the holder's card no more")
+            voter, approval, PasskeyError("former_credential", "the passkey is on the holder's card no more")
         )
     if timezone.now() >= request.expires_at:
         services.expire(request.id)
     ballot = Ballot(
         actor=actor,
         kind=SignedBy.PASSKEY,
-        decision=given.decision,
-        time=given.time,
-        reason=given.reason,
-        signed=given.to_json(),
+        decision=approval.decision,
+        time=approval.time,
+        reason=approval.reason,
+        signed=approval.to_json(),
     )
     cast(voter, ballot, lambda: then(counter))
 
 
-def _refused(voter: Voter, given: PasskeyApproval, error: PasskeyError) -> ItemRefused:
-    """P02: a vote for another request is worth an alarm, for somebody moved it here."""
-    other = _meant(voter, given) if error.code == "wrong_challenge" else None
+def _refused(voter: Voter, approval: PasskeyApproval, error: PasskeyError) -> ItemRefused:
+    """Audit an invalid passkey vote, and return the error for it.
+
+    A valid vote for another request raises an alarm, because somebody has replayed it (P02).
+    """
+    other = _meant(voter, approval) if error.code == "wrong_challenge" else None
     if rationing.due((voter.node_id, "passkey", other or error.code)):
         if other:
             record(voter, "alarm", f"a passkey vote about request {other} was handed in for this one")
@@ -73,11 +76,11 @@ def _refused(voter: Voter, given: PasskeyApproval, error: PasskeyError) -> ItemR
     return ItemRefused(error.code, error.message)
 
 
-def _meant(voter: Voter, given: PasskeyApproval) -> str | None:
-    """The request that the passkey really signed for, if it is another one that asks this holder."""
+def _meant(voter: Voter, approval: PasskeyApproval) -> str | None:
+    """Return the id of another recent request of this holder for which the passkey vote is valid, or None."""
     others = TssRequest.objects.filter(voters__node=voter.node).exclude(pk=voter.request_id)
     for other in others.order_by("-created_at")[:_MAX_CANDIDATES]:
-        moved = replace(given, digest=bytes.fromhex(other.digest))
+        moved = replace(approval, digest=bytes.fromhex(other.digest))
         try:
             check_passkey(moved, intent_of(other.intent), moved.digest, cards_of(other))
         except PasskeyError:

@@ -1,4 +1,4 @@
-"""What a verified decision of a holder does to its request, whoever signed it: node or passkey."""
+"""Vote counting: the effect of a verified decision on its request, whether a node or a passkey signed it."""
 
 import logging
 from collections import Counter
@@ -27,17 +27,18 @@ from wire.node_request import MAX_SKEW_MS
 T = TypeVar("T")
 logger = logging.getLogger(__name__)
 
-# What proves a passkey's vote. Another proof of the same vote is no second vote (P18).
+# These fields hold a passkey's proof. A different proof of the same vote is not a second vote (P18).
 _PROOF = {"authenticator_data", "client_data", "signature"}
-# Of an approval, by its withdrawal.
+# A withdrawal overwrites these fields of the approval.
 _REPLACED = ("decision", "reason", "signed", "early", "received_at")
 
 
 @dataclass(frozen=True)
 class Ballot:
-    """A decision whose signature is verified.
+    """A holder's decision whose signature has been verified.
 
-    kind: SignedBy; time: Unix milliseconds; signed: wire form; early: what came with it (Approval.early).
+    `kind` is a `SignedBy` value, `time` is in Unix milliseconds, and `signed` is the wire form. `early` has
+    the early messages that came with it (`Approval.early`).
     """
 
     actor: Actor
@@ -49,6 +50,7 @@ class Ballot:
     early: str = ""
 
     def says_the_same_as(self, signed: dict[str, Any]) -> bool:
+        """Return whether the wire form `signed` is the same decision, ignoring a passkey's proof."""
         if self.kind == SignedBy.NODE:
             return signed == self.signed
         names = self.signed.keys() - _PROOF
@@ -56,30 +58,32 @@ class Ballot:
 
 
 class _NotBegun(Exception):
-    """A fault that must not cost the approval."""
+    """Starting an approved Sign request failed. The approval is then stored without starting the request."""
 
 
-def cast(voter: Voter, ballot: Ballot, then: Callable[[], None]) -> None:
-    """Count one ballot, and do `then` in the same transaction. Raises what `cast_all` gives."""
+def cast(voter: Voter, ballot: Ballot, on_counted: Callable[[], None]) -> None:
+    """Count one decision, and call `on_counted` in the same transaction. Raises the errors that `cast_all`
+    returns.
+    """
 
     def step() -> None:
         _count(voter.request, voter, ballot)
-        then()
+        on_counted()
 
     _for_each([voter], step)
 
 
 def cast_all(votes: Sequence[tuple[Voter, Ballot]]) -> list[Exception | None]:
-    """Count ballots in one transaction.
+    """Count decisions in one transaction, and return for each of them None or the error that refused it.
 
-    The same ballot again changes nothing, and the last approval of a Sign begins it. Those about one request
-    share its object. Gives for each None or why it was refused. ItemRefused: already_decided, closed,
-    bad_time, own_request.
+    Repeating a decision changes nothing, and the last approval of a Sign starts its ceremony. Voters of the
+    same request must share one `TssRequest` instance. The codes of ItemRefused are `already_decided`,
+    `closed`, `bad_time` and `own_request`.
     """
 
     def outcome(voter: Voter, ballot: Ballot) -> Exception | None:
         try:
-            with batched_writes():  # what a refused one was about to write is dropped
+            with batched_writes():  # The queued writes of a refused decision are dropped.
                 _count(voter.request, voter, ballot)
         except REFUSALS as refusal:
             return refusal
@@ -88,52 +92,56 @@ def cast_all(votes: Sequence[tuple[Voter, Ballot]]) -> list[Exception | None]:
     voters = [voter for voter, _ in votes]
     outcomes = _for_each(voters, lambda: [outcome(*each) for each in votes])
     for voter in compress(voters, outcomes):
-        know_approvals(voter.request, None)  # a refused one may be among them
+        know_approvals(voter.request, None)  # The cache may contain the refused decision.
     return outcomes
 
 
 def _for_each(voters: Sequence[Voter], step: Callable[[], T]) -> T:
-    coming = Counter(voter.request for voter in voters)
-    signs = [each for each in coming if each.type == RequestType.SIGN]
-    # Only a guess, which saves a message.
+    """Lock the voters' requests, run `step`, and start the Sign requests that it has approved."""
+    new_decisions = Counter(voter.request for voter in voters)
+    sign_requests = [request for request in new_decisions if request.type == RequestType.SIGN]
+    # This is only a guess at which requests will start, so that preloading their queries saves a round trip.
     likely = [
-        each
-        for each in signs
-        if each.state == State.AWAITING_APPROVAL
-        and len(approvals_of(each)) + coming[each] >= each.approvals_needed
+        request
+        for request in sign_requests
+        if request.state == State.AWAITING_APPROVAL
+        and len(approvals_of(request)) + new_decisions[request] >= request.approvals_needed
     ]
 
-    def begin_too() -> T:
-        waited = [each for each in signs if each.state != State.APPROVED]
+    def step_and_start() -> T:
+        not_yet_approved = [request for request in sign_requests if request.state != State.APPROVED]
         outcome = step()
-        if approved := [each for each in waited if each.state == State.APPROVED]:
+        if approved := [request for request in not_yet_approved if request.state == State.APPROVED]:
             _begin(approved)
         return outcome
 
     try:
-        sharing = {each.vault_id for each in signs}
-        return with_all(coming, begin_too, sharing=sharing, asking=opening.queries(likely))
+        vault_ids = {request.vault_id for request in sign_requests}
+        return with_all(new_decisions, step_and_start, sharing=vault_ids, asking=opening.queries(likely))
     except _NotBegun:
-        return with_all(coming, step)
+        return with_all(new_decisions, step)
 
 
 def _begin(approved: Sequence[TssRequest]) -> None:
     try:
         opening.begin(approved)
     except Exception as error:
-        # A worker tries it again, until the request expires.
+        # A worker retries the start until the request expires.
         ids = ", ".join(each.pk for each in approved)
         logger.exception("requests that could not begin with their last approval: %s", ids)
         raise _NotBegun from error
 
 
 def _count(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
-    mine = (row for row in approvals_of(request) if (row.node_id, row.kind) == (voter.node_id, ballot.kind))
-    earlier = next(mine, None)
+    """Validate and store one decision, and make the transition that it causes. Raises ItemRefused."""
+    holder_rows = (
+        row for row in approvals_of(request) if (row.node_id, row.kind) == (voter.node_id, ballot.kind)
+    )
+    earlier = next(holder_rows, None)
     if earlier is not None and ballot.says_the_same_as(earlier.signed):
         return
     withdrawn = ballot.decision == Decision.WITHDRAW
-    # R13: a rejection or withdrawal binds for ever, an approval until it is withdrawn.
+    # R13: a rejection or withdrawal is final, and an approval is binding until it is withdrawn.
     if earlier is not None and not (withdrawn and earlier.decision == Decision.APPROVE):
         raise ItemRefused("already_decided", f"this holder's decision was {earlier.decision}")
     _check_open(request, ballot.decision)
@@ -142,7 +150,7 @@ def _count(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
         raise ItemRefused("own_request", "the requester's own approval does not count here (R14)")
     _store(request, voter, ballot, earlier)
     if ballot.kind == SignedBy.PASSKEY:
-        waking.wake_holders(request)  # the holder's node may follow its passkey
+        waking.wake_holders(request)  # The holder's node may be configured to follow the passkey's vote.
     match ballot.decision:
         case Decision.APPROVE:
             _approve(request, voter, ballot)
@@ -159,8 +167,8 @@ def _count(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
 
 
 def _approve(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
-    # Counting may miss an approval that commits at this moment; then the swap below fails and the whole step
-    # is done again, so of two decisions at once the later one always counts both.
+    # The tally may miss an approval that commits concurrently. The compare-and-swap below then fails and the
+    # step is retried, so the later of two concurrent decisions always counts both.
     if request.state == State.AWAITING_APPROVAL and all(tally.won for tally in tallies(request)):
         transition(request=request, to=State.APPROVED, actor=ballot.actor)
     else:
@@ -168,11 +176,11 @@ def _approve(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
 
 
 def _withdraw(request: TssRequest, voter: Voter, ballot: Ballot) -> None:
-    """P15: before the start it takes effect at once."""
+    """Apply a withdrawal, which takes effect immediately as long as the request has not started (P15)."""
     actor, reason = ballot.actor, _sentence(voter, "withdrew", ballot.reason)
     waking.wake_holders(request)
-    if lost := obstacle(request):
-        transition(request=request, to=State.UNSATISFIABLE, actor=actor, reason=f"{reason}; {lost}")
+    if problem := obstacle(request):
+        transition(request=request, to=State.UNSATISFIABLE, actor=actor, reason=f"{reason}; {problem}")
     elif request.state == State.APPROVED and not all(tally.won for tally in tallies(request)):
         transition(request=request, to=State.AWAITING_APPROVAL, actor=actor, reason=reason)
     else:
@@ -189,11 +197,14 @@ def _note(request: TssRequest, kind: str, voter: Voter, ballot: Ballot) -> None:
 
 
 def _check_open(request: TssRequest, decision: str) -> None:
-    """P15: once a ceremony began nobody is called back. Another source holder's approval is still welcome: it
-    may stand in for a dealer in the next attempt (R21)."""
-    retried = request.state == State.RUNNING or (request.state == State.FAILED and request.retryable)
-    welcome = request.state in STOPPABLE or (retried and decision == Decision.APPROVE)
-    if not welcome:
+    """Raise ItemRefused if the request no longer accepts this decision.
+
+    After a ceremony has started, nobody can reject or withdraw (P15). Further approvals are still accepted,
+    because their holders may replace a dealer in the next attempt (R21).
+    """
+    may_be_retried = request.state == State.RUNNING or (request.state == State.FAILED and request.retryable)
+    is_accepted = request.state in STOPPABLE or (may_be_retried and decision == Decision.APPROVE)
+    if not is_accepted:
         raise ItemRefused("closed", f"the request is {request.state}")
     if timezone.now() >= request.expires_at:
         raise ItemRefused("closed", "the request has expired")
@@ -209,9 +220,10 @@ def _store(request: TssRequest, voter: Voter, ballot: Ballot, earlier: Approval 
     row.received_at = timezone.now()
     if earlier is None:
         add(row)
-    elif not row._state.adding:  # else it came in the same call, and waits to be written as it is by then
-        place = {"request": request.pk, "node": row.node_id, "kind": row.kind}
-        alter(Approval, place, {name: getattr(row, name) for name in _REPLACED})
+    # Otherwise the row is from this batch, and its queued INSERT will write the new values.
+    elif not row._state.adding:
+        row_key = {"request": request.pk, "node": row.node_id, "kind": row.kind}
+        alter(Approval, row_key, {name: getattr(row, name) for name in _REPLACED})
     know_approvals(request, [*others, row])
     webhook_events.decided(request, row)
 
@@ -223,5 +235,5 @@ def _check_time(request: TssRequest, time: int) -> None:
         raise ItemRefused("bad_time", "the decision's time is outside the request's life or in the future")
 
 
-def _sentence(voter: Voter, did: str, words: str) -> str:
-    return f"{voter.name} {did}" + (f": {words}" if words else "")
+def _sentence(voter: Voter, verb: str, reason: str) -> str:
+    return f"{voter.name} {verb}" + (f": {reason}" if reason else "")

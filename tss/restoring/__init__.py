@@ -1,1 +1,3 @@
-"""What a database that was restored from an old dump has lost, taken back from holders' nodes."""
+"""Recovery after a database restore: successful requests that the dump lacks are rebuilt from the nodes'
+copies.
+"""

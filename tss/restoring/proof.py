@@ -1,7 +1,7 @@
-"""A past request as a node shows it, and whether signatures prove it: the node's word alone proves nothing.
+"""Verification of a past request that a node uploads. The node's claim alone is never trusted.
 
-Who could have done it proves it, nobody else: the votes of those whom the intent asks, and where it made
-shares the certificate that every participant signed (R9, R12, R25).
+The proof consists of the approvals that the intent requires and, if the request created shares, the
+certificate that every participant signed (R9, R12, R25).
 """
 
 from collections.abc import Iterable, Mapping
@@ -36,10 +36,11 @@ _MAX_TEXT = 1 << 20
 
 @dataclass(frozen=True)
 class Past:
-    """A request of the past.
+    """A successful past request that a node has uploaded, with its documents parsed.
 
-    texts: canonical JSON by name, as in the rows; approvals: (node id, SignedBy) -> the valid ones, in wire
-    form; certificate: of the shares that it made, None for a decree; proof: of an Erase, else empty.
+    `texts` has the canonical JSON documents by column name. `approvals` has the valid approvals in wire form,
+    by node id and `SignedBy` value. `certificate` is None unless the request created shares. `proof` is empty
+    unless it is an Erase.
     """
 
     texts: Mapping[str, str]
@@ -57,14 +58,14 @@ class Past:
 
     @property
     def cards(self) -> dict[str, HolderCard]:
-        """Node id -> card of everybody who could decide."""
+        """Return the card of every holder that could vote, by node id."""
         return holder_cards(self.manifest, self.source_manifest)
 
 
 def read(value: Json) -> Past:
-    """Parse what a node shows, and see that the votes were won.
+    """Parse an uploaded request, and verify that its documents match the intent and that its votes were won.
 
-    Raises ItemRefused, WireError, CanonicalError.
+    Raises ItemRefused, WireError or CanonicalError.
     """
     fields = Fields(value, "request")
     texts = {name: fields.text(name, max_length=_MAX_TEXT, empty=True) for name in TEXTS}
@@ -81,31 +82,33 @@ def read(value: Json) -> Past:
     if source is not None and not set(intent.eligible) <= set(source.node_ids):
         raise ItemRefused("bad_eligible", "somebody votes for the source who is no holder of it (R21)")
     approvals = _approvals(decisions, intent, holder_cards(manifest, source))
-    # Nodes keep the proof of an Erase in the place of a certificate.
+    # Nodes store the proof of an Erase in the certificate field.
     proof = _proof(encoded, intent) if intent.type == ERASE else b""
     certificate = None if proof else _certificate(encoded, intent)
-    past = Past(texts, intent, manifest, source, policy, approvals, certificate, proof)
+    historic = Past(texts, intent, manifest, source, policy, approvals, certificate, proof)
     by_node = {node_id for node_id, kind in approvals if kind == SignedBy.NODE}
     by_passkey = {node_id for node_id, kind in approvals if kind == SignedBy.PASSKEY}
-    approved = complete(past.cards, by_node, by_passkey)
+    approved = complete(historic.cards, by_node, by_passkey)
     if not all(vote.won(approved) for vote in votes(intent, manifest, policy)):
         raise ItemRefused("missing_approval", "the votes that were shown do not approve the request")
-    return past
+    return historic
 
 
-def check_certificate(past: Past, source: Certificate | None) -> None:
-    """Whether the shares were made by this request, from the set that it names.
+def check_certificate(historic: Past, source: Certificate | None) -> None:
+    """Raise ItemRefused unless the request's certificate is valid, belongs to it and follows `source`.
 
-    source: the certificate of that set, from these rows. Raises ItemRefused.
+    `source` is the certificate of the source share set, taken from the database.
     """
-    certificate = past.certificate
+    certificate = historic.certificate
     if certificate is None:
         return
     context = certificate.statement.context
     ids = {each.index: each.node_id for each in context.participants}
-    dealers = [ids[dealer.index] for dealer in context.dealers] if past.source_manifest else []
+    dealers = [ids[dealer.index] for dealer in context.dealers] if historic.source_manifest else []
     try:
-        expected = session_context(past.intent, past.manifest, past.source_manifest, context.attempt, dealers)
+        expected = session_context(
+            historic.intent, historic.manifest, historic.source_manifest, context.attempt, dealers
+        )
         if context != expected:
             raise ItemRefused("foreign_certificate", "the certificate is not of this request")
         certificate.verify()
@@ -118,7 +121,7 @@ def check_certificate(past: Past, source: Certificate | None) -> None:
 def _check_named(
     intent: Intent, manifest: Manifest, source: Manifest | None, policy: VaultPolicy, new_policy: str
 ) -> None:
-    """Each document is the one that the intent names."""
+    """Raise ItemRefused unless each document is the one that the intent names."""
     named = [(manifest, intent.target)]
     if source is not None and intent.source is not None:
         named.append((source, intent.source))
@@ -159,25 +162,25 @@ def _certificate(encoded: str, intent: Intent) -> Certificate | None:
 def _approvals(
     decisions: Iterable[Json], intent: Intent, cards: Mapping[str, HolderCard]
 ) -> dict[tuple[str, str], Json]:
-    """The valid ones; what is not counts as not there."""
-    found: dict[tuple[str, str], Json] = {}
+    """Return the valid approvals by node id and `SignedBy` value. Invalid decisions are ignored."""
+    approvals: dict[tuple[str, str], Json] = {}
     for item in decisions:
         try:
             if is_passkey(item):
                 vote = PasskeyApproval.from_json(item)
                 check_passkey(vote, intent, intent.digest(), cards)
-                kind, said = SignedBy.PASSKEY, vote.decision
+                kind, decision = SignedBy.PASSKEY, vote.decision
                 node_id = vote.node_id
             else:
                 approval = Approval.from_json(item)
                 if not _is_valid(approval, intent, cards):
                     continue
-                kind, said, node_id = SignedBy.NODE, approval.decision, approval.node_id
+                kind, decision, node_id = SignedBy.NODE, approval.decision, approval.node_id
         except (WireError, PasskeyError):
             continue
-        if said == APPROVE:
-            found[node_id, str(kind)] = item
-    return found
+        if decision == APPROVE:
+            approvals[node_id, str(kind)] = item
+    return approvals
 
 
 def _is_valid(approval: Approval, intent: Intent, cards: Mapping[str, HolderCard]) -> bool:

@@ -1,7 +1,7 @@
-"""Rows for what a node shows to have succeeded: made again as they were made first, by the same functions.
+"""Rebuilding of the database rows of a verified past request, with the functions that first created them.
 
-One transaction for each request, which holds its vault, and nothing for one that these rows have: several
-nodes may show the same, and a crash in between leaves what is next for the next call.
+Each request is restored in its own transaction, which locks the vault. A request that is already stored is
+skipped, so several nodes may upload the same request, and the next upload continues after a crash.
 """
 
 import uuid
@@ -48,7 +48,7 @@ from wire.electorate import SOURCE, votes
 from wire.intent import Intent
 
 _REASON = "taken back from a holder's node: this database is older"
-# Which group decides or deals: (types of the source, whether the target is the same group).
+# For each request type, these are the allowed types of the source group, and whether it is also the target.
 _SOURCES: dict[str, tuple[tuple[str, ...], bool]] = {
     RequestType.KEY_GEN_FROM_KEY_GROUP: ((GroupType.MAIN,), False),
     RequestType.RECOVERY: ((GroupType.RECOVERY,), False),
@@ -58,23 +58,23 @@ _SOURCES: dict[str, tuple[tuple[str, ...], bool]] = {
     RequestType.POLICY_CHANGE: ((GroupType.MAIN,), True),
     RequestType.ERASE: ((GroupType.MAIN,), False),
 }
-# States from which a decree can still have gone its way; a new row has the last.
+# A governance change in these states may have succeeded after the dump. A rebuilt row starts as Succeeded.
 _CAN_SUCCEED = (*OPEN_STATES, State.SUCCEEDED)
 _NEW_GROUPS = {"signing": GroupType.SIGNING, "recovery": GroupType.RECOVERY, "main": GroupType.MAIN}
-# The event by which a holder's word is kept that a request succeeded which has ended otherwise here.
+# This timeline event records a holder's claim that a request succeeded although the database says otherwise.
 _SHOWN = "shown_as_past"
 
 
 def is_known(digest: str) -> bool:
-    """Whether these rows have what the request came to."""
+    """Return whether the database already has the successful result of the request with this digest."""
     done = TssRequest.objects.filter(digest=digest, state=State.SUCCEEDED)
     return done.exists() or ShareSet.objects.filter(ceremony__request__digest=digest).exists()
 
 
 def take_back(*, node: Node, past: Past) -> None:
-    """Let a past request have succeeded here too.
+    """Record a verified past request as Succeeded, and apply its effects to the database.
 
-    Raises ItemRefused where it does not follow from these rows, or not yet.
+    Raises ItemRefused if the request does not follow from the database's current state, or not yet.
     """
     if is_known(past.digest):
         return
@@ -86,84 +86,86 @@ def take_back(*, node: Node, past: Past) -> None:
     try:
         with transaction.atomic(), changes():
             vaults.hold_vault(vault)
-            taken = is_known(past.digest) or _take_back(node, vault, past)
+            restored = is_known(past.digest) or _take_back(node, vault, past)
     except (Stale, ServiceError, IntegrityError) as error:
         raise ItemRefused("not_yet", f"it does not follow from these rows now: {error}") from None
-    if not taken:
+    if not restored:
         raise ItemRefused(
             "refused_here", "it has ended otherwise here, and too few holders say that it did not"
         )
 
 
-def _take_back(node: Node, vault: Vault, past: Past) -> bool:
-    actor, source = Actor.of_node(node), _check_follows(vault, past)
-    check_certificate(past, source)
-    _let_join(vault, past)
-    request = _request(actor, vault, past)
-    if not _may_have_succeeded(request, actor, past):
+def _take_back(node: Node, vault: Vault, historic: Past) -> bool:
+    """Restore the request while the vault is locked. Return False if more holders must confirm it first."""
+    actor, source = Actor.of_node(node), _check_follows(vault, historic)
+    check_certificate(historic, source)
+    _let_join(vault, historic)
+    request = _request(actor, vault, historic)
+    if not _may_have_succeeded(request, actor, historic):
         return False
-    if past.certificate is not None and _is_ending(request, past.certificate):
+    if historic.certificate is not None and _is_ending(request, historic.certificate):
         raise ItemRefused("not_yet", "all its messages are here, and a worker is about to publish it")
-    _keep_approvals(request, past)
+    _keep_approvals(request, historic)
     if not all(tally.won for tally in tallies(request)):
         raise ItemRefused("missing_approval", "the votes do not approve the request (R13, R14)")
-    # As it was while it ran: what it names must be in use now.
+    # The preconditions are checked as for a running request: the share sets that it names must be active now.
     before, request.state = request.state, State.RUNNING
     problem = obstacle(request)
     request.state = before
-    if past.certificate is not None:
-        problem = problem or publish.conflict(request, past.certificate)
+    if historic.certificate is not None:
+        problem = problem or publish.conflict(request, historic.certificate)
     if problem:
         raise ItemRefused("not_yet", problem)
 
     def rows() -> None:
-        _end_ceremonies(request, past.certificate)
-        if past.proof:
-            erasing.apply(request, past.proof, actor)
-        elif past.certificate is None:
+        _end_ceremonies(request, historic.certificate)
+        if historic.proof:
+            erasing.apply(request, historic.proof, actor)
+        elif historic.certificate is None:
             decrees.apply(request)
             services.recheck(vault)
         else:
-            publish.publish(_ceremony(request, past.certificate), request, past.certificate)
+            publish.publish(_ceremony(request, historic.certificate), request, historic.certificate)
 
     transition(request=request, to=State.SUCCEEDED, actor=actor, reason=_REASON, proven=True, rows=rows)
     waking.wake_holders(request)
     return True
 
 
-def _may_have_succeeded(request: TssRequest, actor: Actor, past: Past) -> bool:
-    """Whether a decree can have come to its end, where these rows say that it ended otherwise.
+def _may_have_succeeded(request: TssRequest, actor: Actor, historic: Past) -> bool:
+    """Return whether to accept the request as successful, even if the database says it ended otherwise.
 
-    That may have been since the restore. It is believed once t holders show it: one of them is honest, and
-    keeps only what the site had shown as done.
+    A governance change has no certificate, and may really have been cancelled or rejected after the restore.
+    In that case it is accepted once t holders have uploaded it. At least one of them is honest, and an honest
+    node stores only changes that the coordinator presented as successful.
     """
     if (
-        past.certificate is not None
-        or past.proof
-        or past.intent.source is None
+        historic.certificate is not None
+        or historic.proof
+        or historic.intent.source is None
         or request.state in _CAN_SUCCEED
     ):
         return True
-    shown = RequestEvent.objects.filter(request=request, kind=_SHOWN)
-    if not shown.filter(actor=actor.label).exists():
+    uploads = RequestEvent.objects.filter(request=request, kind=_SHOWN)
+    if not uploads.filter(actor=actor.label).exists():
         note(request=request, kind=_SHOWN, actor=actor, detail={})
-    holders = past.source_manifest.node_ids if past.source_manifest else ()
-    saying = shown.filter(actor__in=[f"node:{node_id}" for node_id in holders])
-    return saying.count() >= past.intent.source.threshold
+    holders = historic.source_manifest.node_ids if historic.source_manifest else ()
+    holder_uploads = uploads.filter(actor__in=[f"node:{node_id}" for node_id in holders])
+    return holder_uploads.count() >= historic.intent.source.threshold
 
 
-def _check_follows(vault: Vault, past: Past) -> Certificate | None:
-    """Whether the request starts from what these rows have, as its type may (R12, R16, R26).
+def _check_follows(vault: Vault, historic: Past) -> Certificate | None:
+    """Check that the request starts from the database's current state, as its type allows (R12, R16, R26).
 
-    Returns the certificate of its source set.
+    Returns the certificate of its source share set, or None for a first key. Raises ItemRefused.
     """
-    intent, target = past.intent, past.intent.target
-    if vault.policy != past.texts["policy"]:
+    intent, target = historic.intent, historic.intent.target
+    if vault.policy != historic.texts["policy"]:
         raise ItemRefused("not_yet", "the vault has another policy here")
     if Group.objects.filter(pk=target.group_id).exclude(vault=vault).exists():
         raise ItemRefused("unknown_group", "the target is another vault's group")
     if intent.source is None:
-        # Nobody's shares prove a first key, so its roster must be known.
+        # No earlier share set vouches for a first key, so its group must already be in the database.
         if not Group.objects.filter(pk=target.group_id, vault=vault).exists() or intent.retires:
             raise ItemRefused("unknown_group", "the group of this first key is not known here")
         return None
@@ -175,22 +177,25 @@ def _check_follows(vault: Vault, past: Past) -> Certificate | None:
         raise ItemRefused("wrong_target_set", f"a {intent.type} starts from the set that the group holds")
     _check_retires(vault, intent)
     # The proof of an Erase was verified against the keys that the intent names.
-    if past.proof and intent.expected != expected_keys(held_by(source, "source")):
+    if historic.proof and intent.expected != expected_keys(held_by(source, "source")):
         raise ItemRefused("bad_key_proof", "the proof of the Erase is for other keys than the vault's")
     active = ShareSet.objects.filter(group=source, active=True).first()
     if active is None or active.certificate_hash != intent.source.certificate_hash.hex():
         raise ItemRefused("not_yet", "the source group has another share set here")
-    # Who decides is who holds the shares, whatever roster the intent names.
-    rosters = [(active, past.texts["source_manifest"])]
-    if past.certificate is None:
-        rosters += [(each, past.texts["manifest"]) for each in _active(vault, target.group_id)]
-    if any(share_set.manifest != shown for share_set, shown in rosters):
+    # The voters must be the actual holders of the shares, whatever roster the intent names.
+    rosters = [(active, historic.texts["source_manifest"])]
+    if historic.certificate is None:
+        rosters += [(each, historic.texts["manifest"]) for each in _active(vault, target.group_id)]
+    if any(share_set.manifest != uploaded for share_set, uploaded in rosters):
         raise ItemRefused("documents_mismatch", "the roster is not the one that holds the shares")
     return stored_certificate(active.certificate_hash)
 
 
 def _check_retires(vault: Vault, intent: Intent) -> None:
-    """R26: a request takes the place of its target's set, and a Recovery into a new group of Main's."""
+    """Raise ItemRefused unless the intent retires exactly the allowed sets and has the next epoch (R26).
+
+    A request retires its target's set, and a Recovery into a new group retires the Main group's set.
+    """
     target, allowed = intent.target, set[str]()
     if (intent.makes_shares and target.certificate_hash) or intent.type == RequestType.ERASE:
         allowed = {target.group_id}
@@ -208,29 +213,31 @@ def _active(vault: Vault, group_id: str) -> "QuerySet[ShareSet]":
     return ShareSet.objects.filter(group__vault=vault, group=uuid.UUID(group_id), active=True)
 
 
-def _let_join(vault: Vault, past: Past) -> None:
-    """Holders that enrolled since the dump, and the group where it was made since."""
-    known = Node.objects.in_bulk(list(past.cards))
-    for node_id, card in past.cards.items():
+def _let_join(vault: Vault, historic: Past) -> None:
+    """Restore the nodes that enrolled after the dump, and the target group if it is missing too."""
+    known = Node.objects.in_bulk(list(historic.cards))
+    for node_id, card in historic.cards.items():
         node = known.get(node_id)
         if node is None:
             vaults.restore_node(organisation=vault.organisation, card=card)
         elif node.organisation_id not in (None, vault.organisation_id):
             raise ItemRefused("foreign_node", f"{node_id} is no node of this organisation")
-    if not Group.objects.filter(pk=past.manifest.group_id).exists():
-        vaults.restore_group(vault=vault, type=_NEW_GROUPS[past.manifest.role], manifest=past.manifest)
+    if not Group.objects.filter(pk=historic.manifest.group_id).exists():
+        vaults.restore_group(
+            vault=vault, type=_NEW_GROUPS[historic.manifest.role], manifest=historic.manifest
+        )
 
 
-def _request(actor: Actor, vault: Vault, past: Past) -> TssRequest:
-    """Its row, with its voters; made again where there is none."""
+def _request(actor: Actor, vault: Vault, historic: Past) -> TssRequest:
+    """Return the request's row, rebuilding it with its voters if the database has none."""
     rows = TssRequest.objects.select_related("target_group", "vault")
-    request = rows.filter(digest=past.digest).first()
+    request = rows.filter(digest=historic.digest).first()
     if request is not None:
         return request
-    intent = past.intent
-    everyone = votes(intent, past.manifest, past.policy)
-    needed = least_voters(everyone)
-    made = _time(intent.not_before)
+    intent = historic.intent
+    required_votes = votes(intent, historic.manifest, historic.policy)
+    needed = least_voters(required_votes)
+    created_at = _time(intent.not_before)
     request = TssRequest(
         id=intent.request_id,
         organisation=vault.organisation,
@@ -238,25 +245,27 @@ def _request(actor: Actor, vault: Vault, past: Past) -> TssRequest:
         target_group=Group.objects.get(pk=intent.target.group_id),
         source_group_id=uuid.UUID(intent.source.group_id) if intent.source else None,
         type=intent.type,
-        # Not open, lest another open request of the group stand in its way.
+        # The row is not created as open, because that could conflict with another open request of the group.
         state=State.SUCCEEDED,
         description=intent.description,
         requester_member=_requester(vault, intent),
-        digest=past.digest,
+        digest=historic.digest,
         approvals_needed=needed,
-        protocol_minimum=min(needed, past.manifest.threshold),
-        created_at=made,
-        updated_at=made,
+        protocol_minimum=min(needed, historic.manifest.threshold),
+        created_at=created_at,
+        updated_at=created_at,
         expires_at=_time(intent.expires),
-        **{name: past.texts[name] for name in TEXTS},
+        **{name: historic.texts[name] for name in TEXTS},
     )
     request.save(force_insert=True)
-    names = dict(Node.objects.filter(pk__in=list(past.cards)).values_list("pk", "name"))
-    # Who stays keeps its place as it is.
-    places = {holder.node_id: holder for holder in Holder.objects.filter(group=request.target_group_id)}
-    names |= {node_id: holder.name for node_id, holder in places.items()}
-    sides = {vote.side: set(vote.node_ids) for vote in everyone}
-    own = _own_nodes(request)
+    names = dict(Node.objects.filter(pk__in=list(historic.cards)).values_list("pk", "name"))
+    # A remaining holder keeps its name and its signer flag.
+    current_holders = {
+        holder.node_id: holder for holder in Holder.objects.filter(group=request.target_group_id)
+    }
+    names |= {node_id: holder.name for node_id, holder in current_holders.items()}
+    sides = {vote.side: set(vote.node_ids) for vote in required_votes}
+    requester_nodes = _own_nodes(request)
     Voter.objects.bulk_create(
         Voter(
             request=request,
@@ -264,10 +273,10 @@ def _request(actor: Actor, vault: Vault, past: Past) -> TssRequest:
             name=names[node_id],
             source=node_id in sides.get(SOURCE, ()),
             target=node_id in sides.get("target", ()),
-            counts_as_source=node_id in sides.get(SOURCE, set()) - own,
-            signer=node_id in places and places[node_id].signer,
+            counts_as_source=node_id in sides.get(SOURCE, set()) - requester_nodes,
+            signer=node_id in current_holders and current_holders[node_id].signer,
         )
-        for node_id in dict.fromkeys(node_id for vote in everyone for node_id in vote.node_ids)
+        for node_id in dict.fromkeys(node_id for vote in required_votes for node_id in vote.node_ids)
     )
     if request.type in COMPATIBLE_TYPES:
         counts.count(count_scope(request.target_group_id))
@@ -276,34 +285,37 @@ def _request(actor: Actor, vault: Vault, past: Past) -> TssRequest:
 
 
 def _is_ending(request: TssRequest, certificate: Certificate) -> bool:
-    """Nodes have the certificate a moment before these rows, which have lost nothing then."""
+    """Return whether the certificate's ceremony has all its messages and only waits for a worker.
+
+    Nodes have the certificate shortly before the database does; nothing has been lost in that case.
+    """
     session_id = certificate.statement.context.session_id().hex()
-    made_in = request.ceremonies.filter(pk=session_id, state__in=rounds.LISTENING)
-    return made_in.filter(round__gte=F("rounds")).exists()
+    ceremonies = request.ceremonies.filter(pk=session_id, state__in=rounds.LISTENING)
+    return ceremonies.filter(round__gte=F("rounds")).exists()
 
 
-def _keep_approvals(request: TssRequest, past: Past) -> None:
-    """What these rows know of a holder stays: a rejection or withdrawal is not taken back (R13)."""
+def _keep_approvals(request: TssRequest, historic: Past) -> None:
+    """Store the missing approvals. Stored decisions remain, so no rejection or withdrawal is undone (R13)."""
     now = timezone.now()
     known = set(request.approvals.values_list("node_id", "kind"))
     Approval.objects.bulk_create(
         Approval(
             request=request, node_id=node_id, kind=kind, decision=APPROVE, signed=signed, received_at=now
         )
-        for (node_id, kind), signed in past.approvals.items()
+        for (node_id, kind), signed in historic.approvals.items()
         if (node_id, kind) not in known
     )
 
 
 def _end_ceremonies(request: TssRequest, certificate: Certificate | None) -> None:
-    """Attempts that these rows have for open: the nodes have ended them."""
-    made_in = certificate.statement.context.session_id().hex() if certificate else ""
-    going_on = request.ceremonies.filter(state__in=rounds.LISTENING).exclude(pk=made_in)
-    going_on.update(state=CeremonyState.FAILED, reason=_REASON, finished_at=timezone.now())
+    """Fail the request's other open or stalled ceremonies, which the nodes have already ended."""
+    session_id = certificate.statement.context.session_id().hex() if certificate else ""
+    unfinished = request.ceremonies.filter(state__in=rounds.LISTENING).exclude(pk=session_id)
+    unfinished.update(state=CeremonyState.FAILED, reason=_REASON, finished_at=timezone.now())
 
 
 def _ceremony(request: TssRequest, certificate: Certificate) -> Ceremony:
-    """The one that made the certificate, which has succeeded."""
+    """Return the ceremony that produced the certificate, marked as succeeded and rebuilt if it is missing."""
     context, now = certificate.statement.context, timezone.now()
     session_id = context.session_id().hex()
     ended = {"state": CeremonyState.SUCCEEDED, "reason": "", "blamed_node_ids": [], "finished_at": now}
@@ -340,7 +352,7 @@ def _requester(vault: Vault, intent: Intent) -> Member | None:
 
 
 def _own_nodes(request: TssRequest) -> set[str]:
-    """R14: the requester's own."""
+    """Return the ids of the nodes that the requester owns (R14)."""
     if request.requester_member is None:
         return set()
     return set(request.requester_member.nodes.values_list("pk", flat=True))

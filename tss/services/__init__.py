@@ -1,4 +1,7 @@
-"""What people and robots do with requests (holders' decisions: tss.requests.decisions)."""
+"""Services that members and API clients use to create, cancel and retry requests, and to freeze a vault.
+
+Holders' decisions are handled in `tss.requests.decisions`.
+"""
 
 from tss.services.again import ask_again, can_ask_again
 from tss.services.creation import create_request

@@ -1,4 +1,4 @@
-"""Asking for the same once more, after a request that ended without having done anything."""
+"""Resubmission of a request that ended without any effect."""
 
 from tss.builders import Wish
 from tss.builders.wish import Brought
@@ -12,21 +12,23 @@ from vaults.services import HolderChoice
 from wire.canonical import CanonicalError
 from wire.fields import WireError
 
-# Whose source is another group than the target.
+# The source group of these types differs from their target group.
 _FROM_OTHERS = (RequestType.KEY_GEN_FROM_KEY_GROUP, RequestType.RECOVERY)
 
 
 def can_ask_again(request: TssRequest) -> bool:
-    """Whether it has ended, did nothing, and cannot be retried."""
+    """Return whether the request has ended without effect and cannot be retried."""
     if request.state == State.FAILED:
         return not request.retryable
     return request.state in (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE)
 
 
 def ask_again(*, actor: Actor, request: TssRequest) -> TssRequest:
-    """A new request for what this one would have done, as the vault is today; it needs new approvals.
+    """Create a new request with the same parameters, based on the vault's current state. It needs new
+    approvals.
 
-    Raises ServiceError 2029 for one that is open, can be retried or has succeeded; else as create_request.
+    Raises ServiceError 2029 if the request is open, retryable or successful, and otherwise like
+    `create_request`.
     """
     if not can_ask_again(request):
         raise wrong_state(f"a request that is {request.state} needs no other in its place")
@@ -40,7 +42,7 @@ def _wish(actor: Actor, request: TssRequest) -> Wish:
     intent, reshares = intent_of(request.intent), request.type == RequestType.RESHARE
     manifest = manifest_of(request.manifest)
     rows = {voter.node_id: voter for voter in request.voters.all()}
-    seats = [rows[node_id] for node_id in manifest.node_ids] if reshares else []
+    target_voters = [rows[node_id] for node_id in manifest.node_ids] if reshares else []
     source = str(request.source_group_id) if request.type in _FROM_OTHERS else ""
     return Wish(
         actor=actor,
@@ -51,7 +53,7 @@ def _wish(actor: Actor, request: TssRequest) -> Wish:
         source_node_ids=request.source_node_ids or None,
         description=request.description,
         accept_overlap=intent.overlap_accepted,
-        holders=[HolderChoice(each.node_id, each.name, signer=each.signer) for each in seats],
+        holders=[HolderChoice(holder.node_id, holder.name, signer=holder.signer) for holder in target_voters],
         threshold=manifest.threshold if reshares else None,
         policy=_changes(request) if request.new_policy else None,
         original_main=intent.original_main,
@@ -62,6 +64,8 @@ def _wish(actor: Actor, request: TssRequest) -> Wish:
 
 
 def _changes(request: TssRequest) -> dict[str, object]:
-    """What the policy that it wanted says otherwise than the one that it would have replaced."""
+    """Return the rules in which a PolicyChange's new policy differs from the policy that it would have
+    replaced.
+    """
     before, after = (policy_of(text).to_json() for text in (request.policy, request.new_policy))
     return {name: after[name] for name in policies.RULES if after.get(name) != before.get(name)}

@@ -1,4 +1,4 @@
-"""Making a request: what is asked for becomes an intent, and rows for whoever has a vote."""
+"""Creation of a request: its parameters are validated and stored as an intent, with a row for each voter."""
 
 import secrets
 from collections.abc import Sequence
@@ -41,23 +41,23 @@ from wire.freeze import STOPPED
 from wire.intent import CURVES, SHARING_TYPES, Intent, Requester, intent_digest
 from wire.session import protocols_of
 
-# Asks for the Refresh that a group's schedule is due for.
+# This actor creates the scheduled Refresh requests.
 SCHEDULE = Actor.system("schedule")
 _ID_TRIES = 5
 _MAX_DESCRIPTION = 1000
 _ROBOT = "robot"
-# Actors that are neither members nor API keys: the schedule, or whoever runs commands on the site's machine
-# (Actor.system); a key in a URL (rpc.keys). And the longest id that an intent takes.
+# These actors are neither members nor API keys: `system` is the schedule or a management command, and
+# `rpc_key` is a key in a URL (`rpc.keys`). An intent limits the length of the requester's id.
 _ROBOTS = ("system", "rpc_key")
 _MAX_REQUESTER = 64
 
 
 def create_request(wish: Wish, *, savepoint: bool = True) -> TssRequest:
-    """Make a request whose intent its holders are asked to approve.
+    """Create a request and notify the holders that must approve its intent.
 
-    savepoint: False where the caller undoes its whole transaction after any error, which saves a message.
-    Raises ServiceError: 2003/2006 for bad input, 2025 where R14 or the vault's policy forbids it, 2028 for an
-    unknown group, 2029 where the group, the vault or another open request stands in the way.
+    Pass `savepoint=False` to save a round trip if the caller rolls back its whole transaction on any error.
+    Raises ServiceError 2003 or 2006 for invalid input, 2025 if R14 or the vault's policy forbids the request,
+    2028 for an unknown group, and 2029 if the state of the group, the vault or another request prevents it.
     """
     if not wish.type:
         raise missing("type")
@@ -68,51 +68,54 @@ def create_request(wish: Wish, *, savepoint: bool = True) -> TssRequest:
     for field, owner in (("sign", wish.batch), ("export", wish.recipient), ("import", wish.brought)):
         if owner is not None and wish.type.lower() != field:
             raise invalid(field, f"does not belong to a {wish.type}")
-    signs = wish.type == RequestType.SIGN
+    is_sign = wish.type == RequestType.SIGN
     with transaction.atomic(savepoint=savepoint):
-        # What is read of groups, sets and policy below stays true until the request is there.
-        sharing = vaults.sharing_vault(wish.vault.pk) if signs else ()
-        if not sharing:
-            (vaults.share_vault if signs else vaults.hold_vault)(wish.vault)
-        return _create(wish, sharing)
+        # The vault's lock keeps its groups, share sets and policy unchanged until the request is stored.
+        shared_locks = vaults.sharing_vault(wish.vault.pk) if is_sign else ()
+        if not shared_locks:
+            (vaults.share_vault if is_sign else vaults.hold_vault)(wish.vault)
+        return _create(wish, shared_locks)
 
 
-def _create(wish: Wish, sharing: Sequence[RawSql]) -> TssRequest:
-    vault_id = wish.vault.pk
-    signs = signing.first_queries(vault_id) if wish.type == RequestType.SIGN else ()
-    asking = freezes.of_vault(vault_id), safety.query(vault_id), proved.of_vault(vault_id), *signs
-    with preload(*asking, first=sharing) as shared:
+def _create(params: Wish, shared_locks: Sequence[RawSql]) -> TssRequest:
+    vault_id = params.vault.pk
+    sign_queries = signing.first_queries(vault_id) if params.type == RequestType.SIGN else ()
+    queries = freezes.of_vault(vault_id), safety.query(vault_id), proved.of_vault(vault_id), *sign_queries
+    with preload(*queries, first=shared_locks) as shared:
         for [(policy,)] in shared:
-            wish.vault.policy = policy
-        _check_creator(wish)
-        if wish.type in STOPPED:
-            freezes.check_not_frozen(wish.vault)
-        draft = BUILDERS[RequestType(wish.type)](wish)
-        if _is_taken(wish, draft):
-            raise _another_open(wish)
-        _check_stalled(wish, draft)
+            params.vault.policy = policy
+        _check_creator(params)
+        if params.type in STOPPED:
+            freezes.check_not_frozen(params.vault)
+        draft = BUILDERS[RequestType(params.type)](params)
+        if _is_taken(params, draft):
+            raise _another_open(params)
+        _check_stalled(params, draft)
         for _ in range(_ID_TRIES):
-            request = _save(wish, draft)
+            request = _save(params, draft)
             if request is not None:
                 return request
     raise ServiceError(ErrorCode.INTERNAL, "found no free request id")
 
 
-def _check_creator(wish: Wish) -> None:
-    """R12: the vault's policy says who may ask for what."""
-    allowed = wish.vault_policy.creators.get(wish.type, ())
-    role = wish.actor.member.role if wish.actor.member is not None else _ROBOT
+def _check_creator(params: Wish) -> None:
+    """Raise ServiceError 2025 unless the vault's policy lets the actor create this type of request (R12)."""
+    allowed = params.vault_policy.creators.get(params.type, ())
+    role = params.actor.member.role if params.actor.member is not None else _ROBOT
     if role not in allowed:
-        words = f"only {', '.join(allowed)}" if allowed else "nobody"
+        allowed_roles = f"only {', '.join(allowed)}" if allowed else "nobody"
         raise ServiceError(
-            ErrorCode.FORBIDDEN, f"by the vault's policy {words} may ask for a {wish.type}", "type"
+            ErrorCode.FORBIDDEN, f"by the vault's policy {allowed_roles} may ask for a {params.type}", "type"
         )
 
 
-def _check_stalled(wish: Wish, draft: Draft) -> None:
-    """R26: new shares that all have prepared are completed first. A Recovery is the way on where they cannot
-    be; a request that makes no shares leaves them alone."""
-    if wish.type == RequestType.RECOVERY or wish.type not in SHARING_TYPES:
+def _check_stalled(params: Wish, draft: Draft) -> None:
+    """Raise ServiceError 2029 if the target group has a stalled ceremony that must be completed first (R26).
+
+    A Recovery is exempt, because it is the way out if that ceremony cannot be completed. Requests that create
+    no shares are exempt too.
+    """
+    if params.type == RequestType.RECOVERY or params.type not in SHARING_TYPES:
         return
     stalled = TssRequest.objects.filter(
         target_group=draft.target, state=State.FAILED, ceremonies__state=CeremonyState.STALLED
@@ -121,13 +124,13 @@ def _check_stalled(wish: Wish, draft: Draft) -> None:
         if not obstacle(request):
             raise wrong_state(
                 f"all holders have prepared the new shares of TSS request {request.id}: retry that one",
-                wish.names.target,
+                params.names.target,
             )
 
 
-def _is_taken(wish: Wish, draft: Draft) -> bool:
-    """Whether an open request is about to change the group already; those that sign are no matter."""
-    if wish.type == RequestType.SIGN:
+def _is_taken(params: Wish, draft: Draft) -> bool:
+    """Return whether another open request changes the target group. Sign requests never conflict."""
+    if params.type == RequestType.SIGN:
         return False
     return (
         TssRequest.objects.filter(target_group=draft.target, state__in=OPEN_STATES)
@@ -136,51 +139,53 @@ def _is_taken(wish: Wish, draft: Draft) -> bool:
     )
 
 
-def _save(wish: Wish, draft: Draft) -> TssRequest | None:
-    """The request with all its rows; None when its id is taken."""
-    request, intent, asked = _build(wish, draft)
-    electorate = _electorate(request, wish, draft, asked)
-    request.approvals_needed = least_voters(asked.votes)
-    request.protocol_minimum = least_voters([_by_protocol(vote, intent) for vote in asked.votes])
-    # The database decides between two callers, whichever of them looked first.
-    written = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id")
-    know_voters(request, electorate)
-    with preload(*letters.queries(request), first=[written]) as [made]:
-        if made:
-            _announce(request, wish, electorate)
+def _save(params: Wish, draft: Draft) -> TssRequest | None:
+    """Store the request with all its rows, or return None if its random id is already in use."""
+    request, intent, request_voters = _build(params, draft)
+    voter_rows = _electorate(request, params, draft, request_voters)
+    request.approvals_needed = least_voters(request_voters.votes)
+    request.protocol_minimum = least_voters([_by_protocol(vote, intent) for vote in request_voters.votes])
+    # The database's unique constraints decide between concurrent callers, whichever of them checked first.
+    insert = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id")
+    know_voters(request, voter_rows)
+    with preload(*letters.queries(request), first=[insert]) as [inserted]:
+        if inserted:
+            _announce(request, params, voter_rows)
             return request
-    if _is_taken(wish, draft):
-        raise _another_open(wish)
+    if _is_taken(params, draft):
+        raise _another_open(params)
     return None
 
 
-def _announce(request: TssRequest, wish: Wish, electorate: Sequence[Voter]) -> None:
+def _announce(request: TssRequest, params: Wish, voter_rows: Sequence[Voter]) -> None:
+    """Store the voters of a new request, notify their nodes, and record the creation events."""
     with changes():
-        for voter in electorate:
+        for voter in voter_rows:
             add(voter)
         know_approvals(request, [])
         if request.type in COMPATIBLE_TYPES:
             counts.count(count_scope(request.target_group_id))
         waking.wake(voters_of(request), letters.shown(request))
-        opened(request, wish.actor)
+        opened(request, params.actor)
 
 
 def _new_id(now: datetime) -> str:
-    """Ids sort by time, to the millisecond: nodes give back what a site has lost in this order."""
+    """Return a request id that sorts by time to the millisecond. Nodes upload lost requests in this order."""
     return f"{now:%Y%m%d%H%M%S}{now.microsecond // 1000:03d}{secrets.randbelow(10**15):015d}"
 
 
-def _build(wish: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
+def _build(params: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
+    """Build the intent, the unsaved request row and the voters from a draft."""
     now = datetime.now(UTC)
-    # Milliseconds, as the intent has them: row and intent must not disagree about the expiry.
+    # The intent has milliseconds, and the row must have exactly the same expiry.
     now = now.replace(microsecond=now.microsecond // 1000 * 1000)
-    expires = now + timedelta(milliseconds=wish.vault_policy.request_lifetime)
-    source, protocols = draft.source, protocols_of(wish.type, draft.batch)
+    expires = now + timedelta(milliseconds=params.vault_policy.request_lifetime)
+    source, protocols = draft.source, protocols_of(params.type, draft.batch)
     intent = Intent(
-        organisation_id=str(wish.vault.organisation_id),
-        vault_id=str(wish.vault.id),
+        organisation_id=str(params.vault.organisation_id),
+        vault_id=str(params.vault.id),
         request_id=_new_id(now),
-        type=wish.type,
+        type=params.type,
         source=source.held.reference() if source else None,
         target=draft.target_reference(),
         expected=draft.expected,
@@ -190,29 +195,31 @@ def _build(wish: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         new_policy_hash=draft.new_policy_hash,
         original_main=draft.original_main,
         remaining_recovery=draft.remaining_recovery,
-        operators_needed=safety.operators_needed(wish.vault, draft.manifest, _nodes(draft)),
-        overlap_accepted=wish.accept_overlap,
+        operators_needed=safety.operators_needed(params.vault, draft.manifest, _nodes(draft)),
+        overlap_accepted=params.accept_overlap,
         curves=tuple(key.curve for key in draft.expected) or CURVES,
         protocol=protocols[0],
         min_software=SINCE[protocols[0]],
-        policy_hash=wish.vault_policy.hash(),
-        requester=_requester(wish.actor),
+        policy_hash=params.vault_policy.hash(),
+        requester=_requester(params.actor),
         not_before=milliseconds(now),
         expires=milliseconds(expires),
         nonce=secrets.token_bytes(32),
-        description=wish.description,
+        description=params.description,
         sign=draft.batch,
-        export=wish.recipient,
-        importer=wish.brought.importer if wish.brought else None,
+        export=params.recipient,
+        importer=params.brought.importer if params.brought else None,
     )
-    decoding = needed_decoding(source.held, wish, intent.readings) if source else ""
+    decoding = needed_decoding(source.held, params, intent.readings) if source else ""
     if decoding:
-        # The number of approvals depends on it.
+        # The number of required approvals depends on `min_software`.
         intent = replace(intent, min_software=SINCE[decoding])
-    asked = _asked(intent, wish, draft)
+    request_voters = _asked(intent, params, draft)
     rosters = (draft.manifest, source.held.manifest if source else None)
-    rules = (wish.vault_policy, policy_of(draft.new_policy) if draft.new_policy else None)
-    protocol, min_software = asked.newest(protocols, decoding or newer_in(draft.batch, rosters, rules))
+    rules = (params.vault_policy, policy_of(draft.new_policy) if draft.new_policy else None)
+    protocol, min_software = request_voters.newest(
+        protocols, decoding or newer_in(draft.batch, rosters, rules)
+    )
     intent = replace(intent, protocol=protocol, min_software=min_software)
     try:
         encoded = intent.encode()
@@ -220,37 +227,37 @@ def _build(wish: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         raise invalid("description", error.message) from None
     request = TssRequest(
         id=intent.request_id,
-        organisation_id=wish.vault.organisation_id,
-        vault=wish.vault,
+        organisation_id=params.vault.organisation_id,
+        vault=params.vault,
         target_group=draft.target,
         source_group=source.held.group if source else None,
-        source_node_ids=list(wish.source_node_ids or ()),
-        type=wish.type,
-        description=wish.description,
-        requester_member=wish.actor.member,
-        replaces=wish.replaces,
-        external_id=wish.external_id,
-        signed_request=signed_request_of(wish),
+        source_node_ids=list(params.source_node_ids or ()),
+        type=params.type,
+        description=params.description,
+        requester_member=params.actor.member,
+        replaces=params.replaces,
+        external_id=params.external_id,
+        signed_request=signed_request_of(params),
         intent=encoded.decode(),
         digest=intent_digest(encoded).hex(),
         manifest=draft.manifest.encode().decode(),
         source_manifest=source.held.group.manifest if source else "",
-        policy=wish.vault.policy,
+        policy=params.vault.policy,
         new_policy=draft.new_policy,
         created_at=now,
         updated_at=now,
         expires_at=expires,
     )
-    return request, intent, asked
+    return request, intent, request_voters
 
 
 def _nodes(draft: Draft) -> dict[str, Node]:
-    """Those that the draft has read."""
+    """Return the nodes that were already loaded for the draft, by id."""
     return {each.node_id: each.node for each in draft.source.eligible} if draft.source else {}
 
 
-def _asked(intent: Intent, wish: Wish, draft: Draft) -> Asked:
-    all_votes = votes(intent, draft.manifest, wish.vault_policy)
+def _asked(intent: Intent, params: Wish, draft: Draft) -> Asked:
+    all_votes = votes(intent, draft.manifest, params.vault_policy)
     names = dict(draft.told)
     if draft.source is not None:
         names |= {holder.node_id: holder.name for holder in draft.source.eligible}
@@ -259,20 +266,23 @@ def _asked(intent: Intent, wish: Wish, draft: Draft) -> Asked:
     return Asked(all_votes, nodes, names)
 
 
-def _electorate(request: TssRequest, wish: Wish, draft: Draft, asked: Asked) -> list[Voter]:
-    """A row for everybody who votes or is told. Raises ServiceError 2025 where only the requester would."""
+def _electorate(request: TssRequest, params: Wish, draft: Draft, request_voters: Asked) -> list[Voter]:
+    """Return an unsaved `Voter` for each holder that votes or is notified.
+
+    Raises ServiceError 2025 if only the requester's own nodes would vote.
+    """
     sides = {
-        side: {node_id for vote in asked.votes if vote.side == side for node_id in vote.node_ids}
+        side: {node_id for vote in request_voters.votes if vote.side == side for node_id in vote.node_ids}
         for side in (SOURCE, TARGET)
     }
-    nodes = asked.nodes
-    # R14: somebody else must consent. The service's own signer is no person.
+    nodes = request_voters.nodes
+    # R14: another person must consent, and the service signer is not a person.
     others = [
         nodes[node_id]
-        for node_id in voters(asked.votes)
-        if nodes[node_id].kind != NodeKind.SERVICE and not own(nodes[node_id], wish.actor)
+        for node_id in voters(request_voters.votes)
+        if nodes[node_id].kind != NodeKind.SERVICE and not own(nodes[node_id], params.actor)
     ]
-    if wish.actor.member is not None and not others:
+    if params.actor.member is not None and not others:
         raise ServiceError(
             ErrorCode.FORBIDDEN, "every holder asked belongs to the requester, so nobody else approves"
         )
@@ -280,18 +290,18 @@ def _electorate(request: TssRequest, wish: Wish, draft: Draft, asked: Asked) -> 
         Voter(
             request_id=request.pk,
             node_id=node_id,
-            name=asked.names[node_id],
+            name=request_voters.names[node_id],
             source=node_id in sides[SOURCE],
             target=node_id in sides[TARGET],
-            counts_as_source=node_id in sides[SOURCE] and not own(nodes[node_id], wish.actor),
+            counts_as_source=node_id in sides[SOURCE] and not own(nodes[node_id], params.actor),
             signer=node_id in draft.seats and draft.seats[node_id].signer,
         )
-        for node_id in dict.fromkeys((*voters(asked.votes), *draft.told))
+        for node_id in dict.fromkeys((*voters(request_voters.votes), *draft.told))
     ]
 
 
 def _by_protocol(vote: Vote, intent: Intent) -> Vote:
-    """The vote as it would be without a policy."""
+    """Return the vote with only the approvals that the protocol needs, ignoring the vault's policy."""
     if vote.side == SOURCE and intent.source is not None:
         return replace(vote, needed=intent.source.threshold)
     return vote
@@ -309,5 +319,5 @@ def _requester(actor: Actor) -> Requester:
     raise ServiceError(ErrorCode.FORBIDDEN, "a request needs a member or an API key that asks for it")
 
 
-def _another_open(wish: Wish) -> ServiceError:
-    return wrong_state("the group has another open request", wish.names.target)
+def _another_open(params: Wish) -> ServiceError:
+    return wrong_state("the group has another open request", params.names.target)

@@ -1,4 +1,4 @@
-"""Ending a request before it runs, and beginning a failed one again."""
+"""Cancellation of a request that has not started, and manual retry of a failed request."""
 
 import logging
 
@@ -21,7 +21,7 @@ _RECHECK = Actor.system("recheck")
 
 
 def cancel_request(*, actor: Actor, request: TssRequest) -> TssRequest:
-    """Cancel a request that does not run yet. Raises ServiceError 2029 once it runs or has ended."""
+    """Cancel a request that has not started. Raises ServiceError 2029 if it is running or has ended."""
 
     def step(fresh: TssRequest) -> TssRequest:
         if fresh.state not in STOPPABLE:
@@ -36,10 +36,10 @@ def cancel_request(*, actor: Actor, request: TssRequest) -> TssRequest:
 
 
 def retry_request(*, actor: Actor, request: TssRequest) -> TssRequest:
-    """Begin a failed request again, under the approvals that it has (R20, R21, R26).
+    """Retry a failed request with the approvals that it already has (R20, R21, R26).
 
-    Raises ServiceError 2029 where that cannot help: it did not fail, its failure is final, its attempts are
-    used up, its time is over, its intent no longer holds, or its group has another open request.
+    Raises ServiceError 2029 if the request has not failed, its failure is final, it has no attempts left, it
+    has expired, its intent is no longer valid, or its group has another open request.
     """
 
     def step(fresh: TssRequest) -> TssRequest:
@@ -47,8 +47,8 @@ def retry_request(*, actor: Actor, request: TssRequest) -> TssRequest:
             raise wrong_state(f"a request that is {fresh.state} cannot be retried")
         if not fresh.retryable:
             raise wrong_state(f"a retry cannot help: {fresh.state_reason}")
-        goes_on = must_go_on(fresh)
-        if not goes_on and timezone.now() >= fresh.expires_at:
+        resumes = must_go_on(fresh)
+        if not resumes and timezone.now() >= fresh.expires_at:
             raise wrong_state("the request has expired: make a new one")
         if reason := obstacle(fresh):
             raise wrong_state(f"{reason}: make a new request")
@@ -58,7 +58,7 @@ def retry_request(*, actor: Actor, request: TssRequest) -> TssRequest:
             to=State.APPROVED,
             actor=actor,
             reason=f"retried by {actor.label}",
-            same_attempt=goes_on,
+            same_attempt=resumes,
         )
 
     try:
@@ -68,13 +68,16 @@ def retry_request(*, actor: Actor, request: TssRequest) -> TssRequest:
 
 
 def expire(request_id: str) -> None:
-    """Expire a request whose time is over and which does not run yet; no effect on any other."""
+    """Expire the request if it is overdue and has not started. Otherwise do nothing."""
 
     with_fresh(request_id, expired)
 
 
 def expired(fresh: TssRequest) -> bool:
-    """Expire a request that `with_fresh` has just read, in its transaction; whether its time was over."""
+    """Expire the request if it is overdue and has not started, and return whether it was expired.
+
+    Call it in the transaction in which `fresh` was just read, for example as the step of `with_fresh`.
+    """
     if fresh.state not in STOPPABLE or timezone.now() < fresh.expires_at or must_go_on(fresh):
         return False
     missing_votes = "" if fresh.state == State.APPROVED else " before enough holders had approved"
@@ -86,19 +89,19 @@ def expired(fresh: TssRequest) -> bool:
 
 
 def expire_overdue(limit: int = 200) -> None:
-    """Expire the requests whose time is over."""
+    """Expire up to `limit` overdue requests that have not started."""
     overdue = TssRequest.objects.filter(state__in=STOPPABLE, expires_at__lte=timezone.now())
     for request_id in list(overdue.order_by("expires_at").values_list("pk", flat=True)[:limit]):
         try:
             expire(request_id)
-        except Exception:  # one request that cannot expire must not stop the sweeper
+        except Exception:  # A request that cannot be expired must not stop the sweeper.
             logger.exception("request %s could not be expired", request_id)
 
 
 def recheck(vault: Vault) -> None:
-    """Make every request of the vault that has not started and no longer holds Unsatisfiable (P12, P13).
+    """Mark the vault's waiting requests Unsatisfiable if their preconditions no longer hold (P12, P13).
 
-    Belongs last in the transaction of what changed the vault, before its audit row.
+    Call it last in the transaction that changed the vault, before the audit event.
     """
     stoppable = TssRequest.objects.filter(vault=vault, state__in=STOPPABLE).select_related("target_group")
     for _ in range(_MAX_TRIES):

@@ -1,6 +1,6 @@
-"""A vault's first key in one step: vault, Main group and KeyGen request, each found again or made.
+"""Creation of a vault's first key in one step: the vault, its Main group and the KeyGen request.
 
-Every part is a transaction of its own, so whoever was interrupted asks once more and nothing is there twice.
+Each part is reused if it exists and has its own transaction, so an interrupted call can safely be repeated.
 """
 
 from collections.abc import Sequence
@@ -26,12 +26,12 @@ from vaults.text import same_name
 def ask_for_first_key(
     *, actor: Actor, organisation: Organisation, vault_name: str, nodes: Sequence[Node], threshold: int
 ) -> TssRequest:
-    """The KeyGen request for a vault of that name, held by `threshold` of `nodes`.
+    """Return the KeyGen request for a `threshold`-of-`nodes` key in the named vault, creating it if needed.
 
-    One that is open or has succeeded is returned as it is; a failed one is retried where that can help.
-    Raises ServiceError as the calls of the API do; 2029 where other holders have the vault's key.
+    An open or successful request is returned unchanged, and a failed request is retried if that can help.
+    Raises ServiceError like the API does, and 2029 if the vault already has a key with other holders.
     """
-    # Before anything is made.
+    # The input is validated before anything is created.
     check_scheme(len(nodes), threshold)
     if len({node.pk for node in nodes}) < len(nodes):
         raise invalid("holders", "name the same node twice")
@@ -48,16 +48,16 @@ def ask_for_first_key(
 
 
 def _vault(actor: Actor, organisation: Organisation, name: str) -> Vault:
-    # 0.1.0 kept it as it was typed.
-    known = Vault.objects.filter(organisation=organisation, name__in=(name, same_name(name))).first()
-    return known or vaults.create_vault(
+    # Release 0.1.0 stored the name without normalizing it.
+    existing = Vault.objects.filter(organisation=organisation, name__in=(name, same_name(name))).first()
+    return existing or vaults.create_vault(
         actor=actor, organisation=organisation, name=name, type=VaultType.ORG_CONTROLLED
     )
 
 
 def _main_group(actor: Actor, vault: Vault, nodes: Sequence[Node], threshold: int) -> Group:
     with transaction.atomic():
-        # Two who ask at once shall find the same group.
+        # The lock makes two concurrent callers find the same group.
         vaults.hold_vault(vault)
         groups = selectors.groups(vault=vault, types=[GroupType.MAIN]).order_by("-created_at", "-id")
         if main := groups.filter(status=GroupStatus.VALID).first():
@@ -86,7 +86,10 @@ def _is_held_by(group: Group, nodes: Sequence[Node], threshold: int) -> bool:
 
 
 def _is_spent(group: Group) -> bool:
-    """R26: nodes that activated the set of a KeyGen that failed for good refuse another one for the group."""
+    """Return whether the group's KeyGen has failed for good, so that a new group is needed.
+
+    Nodes that activated the failed KeyGen's share set refuse another KeyGen for the same group (R26).
+    """
     request = _newest_key_gen(group)
     if request is None or request.state != State.FAILED:
         return False

@@ -1,4 +1,4 @@
-"""Taking a holder's word that stops a vault (wire.freeze)."""
+"""The service that freezes a vault on a holder's signed statement (`wire.freeze`)."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -17,14 +17,16 @@ from wire.fields import WireError
 from wire.freeze import MAX_AHEAD_MS
 from wire.freeze import Freeze as Word
 
-# A word is said and handed in at once; an old one shown again stops nothing.
+# A freeze is submitted right after it is signed. This limit prevents the replay of an old statement.
 _MAX_AGE = timedelta(milliseconds=MAX_AHEAD_MS)
 
 
 def freeze(*, actor: Actor, node: Node, word: Word) -> Freeze:
-    """Stop a vault in the name of the holder `node`. Requests that it stops end, and have to be made anew.
+    """Freeze a vault with the signed statement `word` of the holder `node`.
 
-    Raises ServiceError: 2006 for a word that is not the holder's, or old; 2028 for another's vault.
+    Waiting requests that the freeze blocks are ended and must be created again. Raises ServiceError 2006 if
+    the statement is invalid or old, or 2028 if it is not from this node or the node is not a holder of the
+    vault.
     """
     try:
         word.verify()
@@ -34,16 +36,16 @@ def freeze(*, actor: Actor, node: Node, word: Word) -> Freeze:
     vault = named.first() if freezes.holders(named).filter(pk=node.pk).exists() else None
     if vault is None or word.card.node_id != node.pk:
         raise ServiceError(ErrorCode.NOT_FOUND, "this holder has no share of such a vault")
-    said_at = datetime.fromtimestamp(word.time / 1000, UTC)
-    if abs(timezone.now() - said_at) > _MAX_AGE:
+    signed_at = datetime.fromtimestamp(word.time / 1000, UTC)
+    if abs(timezone.now() - signed_at) > _MAX_AGE:
         raise invalid("freeze.time", "is not of now: see to the clock")
     with transaction.atomic():
         vaults.hold_vault(vault)
-        before = Freeze.objects.filter(vault=vault, node=node).first()
-        if before is not None and before.time >= said_at:
-            return before
+        previous = Freeze.objects.filter(vault=vault, node=node).first()
+        if previous is not None and previous.time >= signed_at:
+            return previous
         row, _ = Freeze.objects.update_or_create(
-            vault=vault, node=node, defaults={"word": word.to_json(), "time": said_at, "lifted_at": None}
+            vault=vault, node=node, defaults={"word": word.to_json(), "time": signed_at, "lifted_at": None}
         )
         freezes.announce(vault, "quorate.vault.frozen", word.reason, node)
         wakeups.notify(Holder.objects.filter(group__vault=vault).values_list("node", flat=True).distinct())

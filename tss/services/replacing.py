@@ -1,4 +1,4 @@
-"""A payment that is signed and not mined: once more with higher fees, or nothing in its place."""
+"""Replacement of a signed payment that is not mined: speeding it up with higher fees, or cancelling it."""
 
 from tss.builders import Wish
 from tss.documents import intent_of
@@ -22,17 +22,18 @@ def replace_request(
     external_id: str = "",
     signed_call: SignedCall | None = None,
 ) -> TssRequest:
-    """A Sign request for nonces or coins of one that has succeeded: of both a chain takes one transaction.
+    """Create a Sign request that reuses the nonces or coins of a successful Sign request.
 
-    call_off: nothing is paid instead, to the vault's own account; rise: of the fees, in percent;
-    external_id: if given, that of the replaced request. Raises ServiceError as `create_request` does; 2029
-    where nothing can be replaced.
+    The chain accepts only one of the two transactions. `call_off` cancels the payment with a transaction to
+    the vault's own account. `rise` is the fee increase in percent. `external_id`, if given, must be that of
+    the replaced request. Raises ServiceError like `create_request`, and 2029 if the request cannot be
+    replaced.
     """
-    if obstacle := why_not(request):
-        raise wrong_state(obstacle)
+    if problem := why_not(request):
+        raise wrong_state(problem)
     if external_id and external_id != request.external_id:
-        had = request.external_id or "none"
-        raise invalid("external_id", f"must be that of the replaced request, which has {had}")
+        original_id = request.external_id or "none"
+        raise invalid("external_id", f"must be that of the replaced request, which has {original_id}")
     try:
         with as_api_errors():
             batch = replacing_batch(intent_of(request.intent), rise, call_off=call_off)
@@ -56,7 +57,7 @@ def replace_request(
 
 
 def why_not(request: TssRequest) -> str:
-    """What keeps the request from being replaced, "" for nothing."""
+    """Return why the request's payment cannot be sped up or cancelled, or "" if it can."""
     if request.type != RequestType.SIGN or request.state != State.SUCCEEDED:
         return "only what has been signed can be replaced: cancel what has not"
     if not can_be_replaced(intent_of(request.intent)):

@@ -1,4 +1,4 @@
-"""manage.py create_key --vault NAME --holders NODE,NODE,... --threshold T [--organisation ID]"""
+"""Management command that creates a vault with its Main group and requests its first key."""
 
 from typing import Any
 
@@ -45,27 +45,28 @@ class Command(BaseCommand):
             digest=request.digest,
             state=request.state,
         )
-        # For people, beside what scripts read; it is no error, so it has no colour.
+        # These hints go to stderr, because scripts parse stdout. They are not errors, so they are not
+        # coloured.
         for line in _next_steps(request):
             self.stderr.write(line, str)
 
 
 def _find_nodes(organisation: Organisation, names: list[str]) -> list[Node]:
-    """The nodes of these names or ids, in this order. Raises CommandError naming all that are not there."""
+    """Return the nodes with these names or ids, in order. Raises CommandError listing all unknown ones."""
     usable = Node.objects.filter(Q(organisation=organisation) | Q(kind=NodeKind.SERVICE))
-    found, faults = [], []
+    nodes, faults = [], []
     for name in names:
         match [*usable.filter(Q(name__in=(name, same_name(name))) | Q(pk=name)).order_by("enrolled_at")]:
             case [node]:
-                found.append(node)
+                nodes.append(node)
             case []:
                 faults.append(_why_unknown(organisation, name))
-            case several:
-                faults.append(f"{name}: give an id, these have the name: {', '.join(n.pk for n in several)}")
+            case matches:
+                faults.append(f"{name}: give an id, these have the name: {', '.join(n.pk for n in matches)}")
     if faults:
-        known = ", ".join(usable.order_by("name").values_list("name", flat=True)[:20]) or "none"
-        raise CommandError("\n".join((*faults, f"nodes that have joined: {known}")))
-    return found
+        enrolled = ", ".join(usable.order_by("name").values_list("name", flat=True)[:20]) or "none"
+        raise CommandError("\n".join((*faults, f"nodes that have joined: {enrolled}")))
+    return nodes
 
 
 def _why_unknown(organisation: Organisation, name: str) -> str:
