@@ -37,7 +37,9 @@ def modules() -> list[str]:
 @pytest.mark.slow
 def test_every_module_finds_what_it_imports(tmp_path):
     names = modules()
-    assert {"manage", "config.settings.production", "quorate.service_signer", "tss.models"} <= set(names)
+    assert {"manage", "config.settings.production", "quorate.service_signer", "tss.models.requests"} <= set(
+        names
+    )
     environment = GOOD | {
         "QUORATE_STATE": str(tmp_path / "site"),
         "RELAY_STATE": str(tmp_path / "relay"),

@@ -1,0 +1,46 @@
+"""The models of the `tss` app, split by subject. Import them from this package."""
+
+from tss.models.ceremonies import (
+    Ceremony,
+    CeremonyState,
+    Evidence,
+    EvidenceKind,
+    Message,
+    Participant,
+    SigningResult,
+)
+from tss.models.node_state import Freeze, PolicyStatement, ProvedSet, ReportedSet
+from tss.models.requests import COMPATIBLE_TYPES, OPEN_STATES, RequestEvent, RequestType, State, TssRequest
+from tss.models.share_sets import Erasure, SetStatement, ShareBackup, ShareSet
+from tss.models.votes import Approval, Decision, Introduction, Proofs, Refusal, SignedBy, Voter
+
+__all__ = [
+    "COMPATIBLE_TYPES",
+    "OPEN_STATES",
+    "Approval",
+    "Ceremony",
+    "CeremonyState",
+    "Decision",
+    "Erasure",
+    "Evidence",
+    "EvidenceKind",
+    "Freeze",
+    "Introduction",
+    "Message",
+    "Participant",
+    "PolicyStatement",
+    "Proofs",
+    "ProvedSet",
+    "Refusal",
+    "ReportedSet",
+    "RequestEvent",
+    "RequestType",
+    "SetStatement",
+    "ShareBackup",
+    "ShareSet",
+    "SignedBy",
+    "SigningResult",
+    "State",
+    "TssRequest",
+    "Voter",
+]

@@ -1,0 +1,99 @@
+"""Models for what each node has reported or verified about a vault: epochs, history, freezes and policy."""
+
+from typing import ClassVar
+
+from django.db import models
+from django.db.models import Q
+from django.utils import timezone
+
+from tss.models.share_sets import ShareSet
+from vaults.models import Group, Node, Vault
+
+
+class ReportedSet(models.Model):
+    """A node's report that its newest share set of a group has a different epoch than the database's.
+
+    If the node is behind, it was offline or restored from an old backup, and it is sent the missing
+    certificates (`tss.nodes.catching_up`). If it is ahead, the database was restored from an old dump, and
+    the vault's requests wait until the set has been restored (`tss.nodes.reconcile`).
+    """
+
+    group = models.ForeignKey(Group, on_delete=models.CASCADE, related_name="reported_sets")
+    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
+    epoch = models.PositiveBigIntegerField()
+    noticed_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["group", "node"], name="one_reported_set_per_holder")
+        ]
+
+    def __str__(self) -> str:
+        return f"epoch {self.epoch} by {self.node_id}"
+
+
+class ProvedSet(models.Model):
+    """The newest share set of a group that a node has verified, as far as its sync requests show.
+
+    Later requests include only the certificates after this set, and the governance changes after
+    `decrees_until` (`tss.nodes.proved`).
+    """
+
+    node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
+    group = models.ForeignKey(Group, on_delete=models.CASCADE, related_name="+")
+    share_set = models.ForeignKey(ShareSet, on_delete=models.CASCADE, related_name="+")
+    decrees_until = models.DateTimeField()
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["node", "group"], name="one_proved_set_per_group")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.share_set_id} by {self.node_id}"
+
+
+class Freeze(models.Model):
+    """A holder's latest freeze of a vault (`wire.freeze`), which lasts until the Main group votes to lift it.
+
+    The field `word` holds the signed statement.
+    """
+
+    vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="freezes")
+    node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
+    word = models.JSONField()
+    time = models.DateTimeField()
+    lifted_at = models.DateTimeField(null=True, blank=True)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["vault", "node"], name="one_freeze_per_holder")
+        ]
+        indexes: ClassVar = [
+            models.Index(fields=["vault"], condition=Q(lifted_at__isnull=True), name="standing_freeze")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.vault_id} by {self.node_id}"
+
+
+class PolicyStatement(models.Model):
+    """A node's latest signed statement of the policy that it enforces (`wire.policy_statement`).
+
+    `statement` is null until the node has sent one. `has_news` is true if the vault has a governance change
+    or a statement that the node has not fetched.
+    """
+
+    vault = models.ForeignKey(Vault, on_delete=models.CASCADE, related_name="+", db_index=False)
+    node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")
+    statement = models.JSONField(null=True, blank=True)
+    has_news = models.BooleanField(default=False)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["vault", "node"], name="one_policy_statement_per_node")
+        ]
+        indexes: ClassVar = [models.Index(fields=["node"], condition=Q(has_news=True), name="policy_news")]
+
+    def __str__(self) -> str:
+        return f"{self.vault_id} by {self.node_id}"

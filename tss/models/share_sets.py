@@ -1,0 +1,93 @@
+"""Models for certified share sets, their backups and their erasure."""
+
+from typing import ClassVar
+
+from django.db import models
+from django.db.models import Q
+from django.utils import timezone
+
+from tss.models.ceremonies import (
+    Ceremony,
+)
+from tss.models.requests import TssRequest
+from vaults.models import Group, Node
+
+
+class ShareSet(models.Model):
+    """The certified shares of one group at one epoch. `certificate` is the encoded certificate (R25).
+
+    `manifest` is the set's roster as canonical JSON. `previous_hash` is the certificate hash of the set that
+    dealt this set, or "" for a KeyGen. `active` marks the set that the group currently uses. `superseded_at`
+    is when a later set replaced it or its group was retired.
+    """
+
+    group = models.ForeignKey(Group, on_delete=models.PROTECT, related_name="share_sets")
+    ceremony = models.OneToOneField(Ceremony, on_delete=models.PROTECT, related_name="share_set")
+    epoch = models.PositiveIntegerField()
+    manifest = models.TextField()
+    certificate = models.BinaryField()
+    certificate_hash = models.CharField(max_length=64, unique=True)
+    previous_hash = models.CharField(max_length=64, blank=True)
+    active = models.BooleanField(default=False)
+    created_at = models.DateTimeField(default=timezone.now)
+    superseded_at = models.DateTimeField(null=True, blank=True)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["group", "epoch"], name="one_share_set_per_epoch"),
+            models.UniqueConstraint(fields=["group"], condition=Q(active=True), name="one_active_share_set"),
+        ]
+
+    def __str__(self) -> str:
+        return self.certificate_hash[:16]
+
+
+class ShareBackup(models.Model):
+    """A node's report that one of its backups contains its share of this set (`tss.nodes.backups`).
+
+    `drilled_at` is the time of the last restore test, in which the node started a copy of itself from a
+    backup.
+    """
+
+    share_set = models.ForeignKey(ShareSet, on_delete=models.CASCADE, related_name="backups")
+    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
+    made_at = models.DateTimeField()
+    drilled_at = models.DateTimeField(null=True, blank=True)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["share_set", "node"], name="one_share_backup_per_holder")
+        ]
+
+    def __str__(self) -> str:
+        return f"backup of {self.node_id}"
+
+
+class SetStatement(models.Model):
+    """A holder's signed statement that it has erased or abandoned its share of a set (R26, R28)."""
+
+    ceremony = models.ForeignKey(Ceremony, on_delete=models.CASCADE, related_name="statements")
+    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
+    state = models.CharField(max_length=9)
+    signed = models.JSONField()
+    received_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["ceremony", "node", "state"], name="one_set_statement_per_state")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.state} by {self.node_id}"
+
+
+class Erasure(models.Model):
+    """A successful Erase: the Main group's proof (wire.erase), which nodes accept until `valid_until`."""
+
+    request = models.OneToOneField(TssRequest, on_delete=models.CASCADE, related_name="erasure")
+    group = models.ForeignKey(Group, on_delete=models.PROTECT, related_name="erasures")
+    proof = models.BinaryField()
+    valid_until = models.DateTimeField()
+
+    def __str__(self) -> str:
+        return f"Erase of group {self.group_id}"

@@ -1,0 +1,141 @@
+"""Models for the holders' votes on a request: voters, decisions, refusals and introductions."""
+
+from typing import ClassVar
+
+from django.db import models
+from django.db.models import Q
+from django.utils import timezone
+
+from tss.models.requests import TssRequest
+from vaults.models import Node
+
+
+class Proofs(models.TextChoices):
+    """How much of the vault's history a node was sent to verify a request (`tss.nodes.proved`)."""
+
+    KNOWN = "", "nothing that it had not proved before"
+    SOME = "some", "what it had not proved before"
+    PAGE = "page", "a part of everything"
+    ALL = "all", "everything"
+    LACKING = "lacking", "too little: it is shown everything, or the next page"
+    IN_VAIN = "in vain", "everything, and it still refuses"
+
+
+class Voter(models.Model):
+    """A holder that receives a request.
+
+    It votes as a source holder, as a target holder, or as both. If it is neither, it is only notified (R17).
+    """
+
+    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="voters", db_index=False)
+    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="votes")
+    name = models.CharField(max_length=100)
+    source = models.BooleanField(default=False)
+    target = models.BooleanField(default=False)
+    # R14: the requester's own vote does not count among the source holders.
+    counts_as_source = models.BooleanField(default=False)
+    # For a target holder, this becomes `Holder.signer` in the new roster.
+    signer = models.BooleanField(default=False)
+    proofs = models.CharField(max_length=7, choices=Proofs.choices, default=Proofs.KNOWN, blank=True)
+    # This counts the certificates and governance changes in the pages sent so far.
+    proofs_shown = models.PositiveIntegerField(default=0)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["request", "node"], name="one_voter_per_holder")
+        ]
+        indexes: ClassVar = [
+            # Every sync request queries this index, which is usually empty.
+            models.Index(
+                fields=["node"],
+                condition=Q(proofs__in=("some", "page", "all", "lacking")),
+                name="voter_with_proofs",
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class Decision(models.TextChoices):
+    APPROVE = "approve"
+    REJECT = "reject"
+    WITHDRAW = "withdraw"
+
+
+class SignedBy(models.TextChoices):
+    """The signer of a decision. An approval needs the node, and a passkey if the card requires it (R7)."""
+
+    NODE = "node"
+    PASSKEY = "passkey"
+
+
+class Approval(models.Model):
+    """A holder's signed decision. `signed` is the wire form, which every node verifies for itself.
+
+    A withdrawal overwrites the holder's approval.
+    """
+
+    request = models.ForeignKey(
+        TssRequest, on_delete=models.CASCADE, related_name="approvals", db_index=False
+    )
+    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="approvals")
+    kind = models.CharField(max_length=7, choices=SignedBy.choices, default=SignedBy.NODE)
+    decision = models.CharField(max_length=8, choices=Decision.choices)
+    reason = models.CharField(max_length=500, blank=True)
+    signed = models.JSONField()
+    # These are the Base64 envelopes of the early round (`tss.ceremonies.early`). They are cleared when the
+    # request starts or ends.
+    early = models.TextField(blank=True, default="", db_default="")
+    received_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["request", "node", "kind"], name="one_decision_per_holder")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.decision} by {self.node_id}"
+
+
+class Refusal(models.Model):
+    """A node's own explanation of why it will not take part in a request. It is informational and not
+    binding.
+    """
+
+    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="refusals")
+    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
+    code = models.CharField(max_length=64)
+    message = models.CharField(max_length=500)
+    received_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["request", "node"], name="one_refusal_per_holder")
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.code} by {self.node_id}"
+
+
+class Introduction(models.Model):
+    """A holder's signed statement that its operator has pinned another node (`wire.introduction`).
+
+    It is relayed to nodes that accept introductions. The field `word` holds the signed statement.
+    """
+
+    request = models.ForeignKey(TssRequest, on_delete=models.CASCADE, related_name="introductions")
+    node = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
+    introduced = models.ForeignKey(Node, on_delete=models.PROTECT, related_name="+")
+    word = models.JSONField()
+    received_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        constraints: ClassVar = [
+            models.UniqueConstraint(
+                fields=["request", "node", "introduced"], name="one_introduction_per_holder"
+            )
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.introduced_id} by {self.node_id}"
