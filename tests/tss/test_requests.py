@@ -16,8 +16,8 @@ from tss.documents import intent_of, manifest_of
 from tss.jobs import JobKind
 from tss.models import TssRequest
 from tss.representation import milliseconds, serialize_request
-from tss.requests import lifecycle
-from tss.services import creation, ending
+from tss.requests import expiry, lifecycle
+from tss.services import creation
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
@@ -216,7 +216,7 @@ def test_t06_one_request_that_cannot_expire_does_not_stop_the_sweeper(
             raise RuntimeError("cannot expire")
         return with_fresh(request_id, step)
 
-    monkeypatch.setattr(ending, "with_fresh", expire)
+    monkeypatch.setattr(expiry, "with_fresh", expire)
     rung: list[str] = []
     monkeypatch.setattr(jobs, "due", lambda: [(JobKind.START_CEREMONY, "7")])
     monkeypatch.setattr(jobs, "deliver", lambda _, reference: rung.append(reference))

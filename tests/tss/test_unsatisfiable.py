@@ -158,7 +158,7 @@ def test_recheck_looks_again_when_somebody_was_faster(keyed: Site, monkeypatch: 
             faster.pop().decide(request)
         return words
 
-    monkeypatch.setattr("tss.services.ending.obstacle", look)
+    monkeypatch.setattr("tss.requests.expiry.obstacle", look)
     replaced(keyed, keyed.signers[0], keyed.join("Spare")[0])
     assert not faster
     ended(request, "is being replaced meanwhile")

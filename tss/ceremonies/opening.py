@@ -18,7 +18,7 @@ from django.db.models import Q
 from mpc.signing import EARLY
 from quorate.db import BoundQuery, CompiledQuery, preload
 from runtime import clock
-from tss import jobs, proofs, services, waking
+from tss import jobs, proofs, waking
 from tss.ceremonies import attempts, rounds
 from tss.ceremonies.early import FirstRound, first_round
 from tss.documents import intent_of, session_context, signing_context
@@ -33,7 +33,7 @@ from tss.models import (
     Voter,
 )
 from tss.nodes import letters, reconcile
-from tss.requests import decrees, obstacles
+from tss.requests import decrees, expiry, obstacles
 from tss.requests.approvals import approvals_of, voters_of, voters_queries
 from tss.requests.lifecycle import add, transition, with_fresh
 from tss.requests.obstacles import obstacle
@@ -174,7 +174,7 @@ def _go_on(request: TssRequest, conditions: _Facts) -> datetime | None:
     """Start, expire or end the request as its conditions require. Return a retry time if it must wait."""
     stalled = conditions.stalled
     if stalled is None:
-        if services.expired(request):
+        if expiry.expired(request):
             return None
         if conditions.problem:
             _unsatisfiable(request, conditions.problem)
@@ -300,7 +300,7 @@ def _reopen(request: TssRequest, ceremony: Ceremony, now: datetime) -> None:
 def _decree(request: TssRequest) -> None:
     def rows() -> None:
         decrees.apply(request)
-        services.recheck(request.vault)
+        expiry.recheck(request.vault)
 
     waking.wake_holders(request)
     transition(request=request, to=State.RUNNING, actor=_DRIVER)

@@ -17,7 +17,7 @@ from tss.documents import intent_of, manifest_of
 from tss.errors import Stale
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, TssRequest
 from tss.requests import obstacles
-from tss.services import recheck
+from tss.requests.expiry import recheck
 from vaults import counts, selectors
 from vaults import services as vaults
 from vaults.models import Curve, Group, GroupStatus, GroupType, Holder, KeyShareGroup, RootKey

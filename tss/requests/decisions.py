@@ -9,7 +9,6 @@ from django.utils import timezone
 
 from audit import rationing
 from quorate.db import CompiledQuery, execute_batch
-from tss import services
 from tss.ceremonies import supervisor
 from tss.documents import cards_of
 from tss.errors import REFUSALS, ItemRefused
@@ -25,6 +24,7 @@ from tss.models import (
     Voter,
 )
 from tss.nodes import proved
+from tss.requests import expiry
 from tss.requests.approvals import know_approvals, know_voters, voters_of
 from tss.requests.lifecycle import note, with_fresh
 from tss.requests.voting import Ballot, cast_all
@@ -109,7 +109,7 @@ def _vote(voter: Voter, approval: wire_approval.Approval, early: str) -> tuple[V
     if not approval.verify(card_of(voter).signing_key):
         raise _not_signed(voter, approval)
     if timezone.now() >= voter.request.expires_at:
-        services.expire(voter.request_id)
+        expiry.expire(voter.request_id)
     return voter, Ballot(
         actor=Actor.of_node(voter.node),
         kind=SignedBy.NODE,

@@ -4,9 +4,10 @@ from datetime import UTC, datetime
 
 from django.utils import timezone
 
-from tss import services, waking, webhook_events
+from tss import waking, webhook_events
 from tss.documents import intent_of
 from tss.models import Ceremony, CeremonyState, Erasure, ShareSet, TssRequest
+from tss.requests import expiry
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Group
@@ -25,5 +26,5 @@ def apply(request: TssRequest, proof: bytes, actor: Actor) -> None:
     stalled.update(state=CeremonyState.FAILED)
     if group.retired_at is None:
         vaults.retire_group(actor=actor, group=group)
-    services.recheck(group.vault)
+    expiry.recheck(group.vault)
     waking.wake_holders(request)

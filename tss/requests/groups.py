@@ -12,7 +12,8 @@ from django.db.models import Q, QuerySet
 
 from tss.builders.wish import COMPATIBLE, Wish
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
-from tss.services import create_request, recheck
+from tss.requests.expiry import recheck
+from tss.services.creation import create_request
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import wrong_state

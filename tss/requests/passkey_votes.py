@@ -6,10 +6,10 @@ from dataclasses import replace
 from django.utils import timezone
 
 from audit import rationing
-from tss import services
 from tss.documents import cards_of, intent_of
 from tss.errors import ItemRefused
 from tss.models import SignedBy, TssRequest, Voter
+from tss.requests import expiry
 from tss.requests.decisions import record, voter_of
 from tss.requests.voting import Ballot, cast
 from vaults.actors import Actor
@@ -48,7 +48,7 @@ def vote(*, actor: Actor, node: Node, value: Json, then: Callable[[int], None]) 
             voter, approval, PasskeyError("former_credential", "the passkey is on the holder's card no more")
         )
     if timezone.now() >= request.expires_at:
-        services.expire(request.id)
+        expiry.expire(request.id)
     ballot = Ballot(
         actor=actor,
         kind=SignedBy.PASSKEY,

@@ -8,8 +8,7 @@ from django.utils import timezone
 
 from tss.builders import Wish
 from tss.models import RequestType
-from tss.services import create_request
-from tss.services.creation import SCHEDULE
+from tss.services.creation import SCHEDULE, create_request
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Group, GroupStatus

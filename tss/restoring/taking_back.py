@@ -12,7 +12,7 @@ from django.db.models import F, QuerySet
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tss import services, waking
+from tss import waking
 from tss.builders.sources import expected_keys, held_by
 from tss.ceremonies import publish, rounds
 from tss.documents import stored_certificate
@@ -31,7 +31,7 @@ from tss.models import (
     TssRequest,
     Voter,
 )
-from tss.requests import decrees, erasing
+from tss.requests import decrees, erasing, expiry
 from tss.requests.lifecycle import changes, note, opened, transition
 from tss.requests.obstacles import obstacle
 from tss.restoring.proof import TEXTS, Past, check_certificate
@@ -123,7 +123,7 @@ def _take_back(node: Node, vault: Vault, historic: Past) -> bool:
             erasing.apply(request, historic.proof, actor)
         elif historic.certificate is None:
             decrees.apply(request)
-            services.recheck(vault)
+            expiry.recheck(vault)
         else:
             publish.publish(_ceremony(request, historic.certificate), request, historic.certificate)
 

@@ -8,20 +8,20 @@ from django.utils import timezone
 from runtime import wakeups
 from tss import freezes
 from tss.models import Freeze
-from tss.services.ending import recheck
+from tss.requests.expiry import recheck
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Holder, Node, Vault
 from wire.fields import WireError
 from wire.freeze import MAX_AHEAD_MS
-from wire.freeze import Freeze as Word
+from wire.freeze import Freeze as FreezeStatement
 
 # A freeze is submitted right after it is signed. This limit prevents the replay of an old statement.
 _MAX_AGE = timedelta(milliseconds=MAX_AHEAD_MS)
 
 
-def freeze(*, actor: Actor, node: Node, word: Word) -> Freeze:
+def freeze(*, actor: Actor, node: Node, word: FreezeStatement) -> Freeze:
     """Freeze a vault with the signed statement `word` of the holder `node`.
 
     Waiting requests that the freeze blocks are ended and must be created again. Raises ServiceError 2006 if

@@ -1,0 +1,1 @@
+"""Holders' votes: verifying the decisions of nodes and passkeys, and counting them."""
