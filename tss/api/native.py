@@ -49,8 +49,8 @@ class _ReshareHolder(Record):
 
 
 class VaultRequestListView(ApiView):
-    def asked_first(self, call: Call, **ids: str) -> Sequence[BoundQuery]:
-        return vault_queries(call.organisation, ids["vault_id"])
+    def asked_first(self, request: Call, **ids: str) -> Sequence[BoundQuery]:
+        return vault_queries(request.organisation, ids["vault_id"])
 
     @Operation(_READ_SCOPE, "List a vault's requests", "Requests", LIST_PARAMETERS)
     def handle_get(self, call: Call, **ids: str) -> responses.RequestPage:
