@@ -28,6 +28,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -36,90 +37,8 @@ from tests.campaigns.settled import entries_for, may_survive, settle, stands_for
 from tests.campaigns.trials import Record, cover_of
 from tests.services import ServiceError, provide_postgres, provide_redis
 
-# Each entry pairs modules in a folder with the test_*.py files, in a folder below tests/, that cover them.
-_HELD = (
-    (
-        (
-            "signers",
-            "checks/votes checks/request_checks checks/approvals checks/delay checks/membership "
-            "checks/quarantine checks/source_and_target checks/roster checks/chain checks/intent "
-            "checks/decrees checks/change",
-        ),
-        (
-            "signers",
-            "anchors source_votes change_refusals decrees refusals start_refusals transfers passkeys policy "
-            "introductions judged_again limits rollback slots telling",
-        ),
-    ),
-    (
-        ("signers/vault", "decisions"),
-        (
-            "signers",
-            "refusals start_refusals passkeys policy introductions judged_again limits rollback telling",
-        ),
-    ),
-    (("signers/vault", "settle"), ("signers", "erasure adoption rollback")),
-    (("signers/store", "set_rules"), ("signers", "set_rules")),
-    (("signers/store", "kept"), ("signers", "kept")),
-    (("signers/store", "bans"), ("signers", "pairs")),
-    (("signers/checks", "policy conditions toml_file"), ("signers", "policy limits theft introductions")),
-    (
-        ("tss", "requests/voting requests/lifecycle ceremonies/attempts"),
-        (
-            "tss",
-            "votes approvals passkey_votes lifecycle stalled attempts signing early_rounds memory jobs"
-            " waiting_calls",
-        ),
-    ),
-    (("tss", "ceremonies/blame"), ("tss", "key_gen mailbox signing stalled")),
-    (("waas", "signer_calls selectors"), ("waas", "refusals ceremonies refresh selecting")),
-    (("vaults", "scopes"), ("vaults", "roles")),
-    (("wire/bitcoin", "spend owner change finish"), ("wire", "bitcoin hidden_effects")),
-    (
-        ("wire", "payloads effects/typed_data effects/authorizations"),
-        ("wire", "payloads typed_data hidden_effects"),
-    ),
-    (("webhooks", "guard"), ("webhooks", "guard")),
-    (("audit", "chain"), ("audit", "verify")),
-    (
-        ("wire", "electorate ballot assertion user_token"),
-        ("wire", "electorate passkeys wallet_objects hidden_effects"),
-    ),
-    (("wire", "envelope passkey"), ("wire", "envelope passkeys")),
-    (
-        ("mpc", "keygen_rules import_rules reshare_rules dealing_rules succession pop"),
-        (
-            "mpc",
-            "import keygen_deal_checks keygen_end_to_end reshare_dealers reshare_end_to_end "
-            "reshare_certificate mpc_pop",
-        ),
-    ),
-    (
-        ("mpc", "dealing_checks"),
-        (
-            "mpc",
-            "keygen_deal_checks keygen_degenerate_sums keygen_certificate keygen_complaints keygen_echo "
-            "keygen_end_to_end reshare_certificate reshare_complaints reshare_degenerate_sums import "
-            "pair_setup",
-        ),
-    ),
-    (("verifier", "quorate_recover"), ("verifier", "recover")),
-    (
-        ("verifier", "quorate_verify"),
-        (
-            "verifier",
-            "verifier_addresses verifier_arithmetic verifier_checks verifier_forgeries verifier_lists "
-            "verifier_mutations verifier_passkeys verifier_program verifier_receipts verifier_shapes",
-        ),
-    ),
-)
-HELD = tuple(
-    (
-        tuple(f"{folder}/{name}.py" for name in names.split()),
-        tuple(f"tests/{tests}/test_{name}.py" for name in files.split()),
-    )
-    for (folder, names), (tests, files) in _HELD
-)
+_TARGETS = tomllib.loads(Path(__file__).with_name("mutation_targets.toml").read_text())
+HELD = tuple((tuple(group["modules"]), tuple(group["tests"])) for group in _TARGETS["group"])
 MODULES = tuple(module for modules, _ in HELD for module in modules)
 
 _RECORDS = CACHE / "mutants"
