@@ -38,7 +38,7 @@ PREPARE = """
 import dataclasses, django, json, sys
 django.setup()
 from benchmarks.seeding import seed
-from tests.tss.nodes import Site, SYSTEM
+from tests.tss.simulation import Site, SYSTEM
 from vaults import services
 from vaults.scopes import READ_SCOPES
 site = Site.make()

@@ -18,7 +18,7 @@ from typing import Any
 
 import psycopg
 
-from benchmarks.site import measured
+from benchmarks.coordinator import measured
 from tests.live.stack import Stack
 
 QUERY = """

@@ -16,6 +16,7 @@ from django.conf import settings
 from django.db import connection, transaction
 from django.db.models import DateTimeField, Model
 
+from quorate.webhooks.models import OutboxEvent
 from tss.models import (
     Approval,
     Ceremony,
@@ -27,7 +28,6 @@ from tss.models import (
     Voter,
 )
 from vaults.models import Group, GroupStatus, Vault
-from webhooks.models import OutboxEvent
 
 GROUPS_PER_VAULT = 20
 _YEAR_S = 365 * 86400

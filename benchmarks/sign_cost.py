@@ -22,10 +22,10 @@ from pathlib import Path
 
 from nacl.signing import SigningKey
 
+from benchmarks.coordinator import measured
 from benchmarks.sign_throughput import HOLDERS, run
-from benchmarks.site import measured
 from tests.live.stack import Stack
-from wire.node_request import sign_request
+from wire.node_request_signature import sign_request
 
 CALLERS, MORE_CALLERS, NODES, REQUESTS = 8, 80, 1000, 1_000_000
 # What stands in a process's command line, and what it is.
@@ -36,7 +36,7 @@ _TICK_MS = 1000 / os.sysconf("SC_CLK_TCK")
 ENROL = """
 import django, json, sys
 django.setup()
-from tests.tss.nodes import Signer
+from tests.tss.simulation import Signer
 from vaults.models import Organisation
 made = [Signer(f"listener {number}") for number in range(int(sys.argv[1]))]
 for each in made:

@@ -24,7 +24,7 @@ from coincurve import PublicKey, PublicKeyXOnly
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 
-from benchmarks.site import measured
+from benchmarks.coordinator import measured
 from client import steps
 from tests.live.stack import Stack
 

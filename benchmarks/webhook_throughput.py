@@ -93,9 +93,9 @@ def _store(environment: dict[str, str], port: int, endpoints: int, deliveries: i
     from django.core.management import call_command
     from django.db import transaction
 
+    from quorate.webhooks import outbox, services
     from vaults import services as vaults
     from vaults.actors import Actor
-    from webhooks import outbox, services
 
     call_command("migrate", verbosity=0)
     actor = Actor.system("benchmark")

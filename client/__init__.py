@@ -4,7 +4,9 @@ The package imports nothing else from the project. It uses relative imports, bec
 the repository and `quorate_client` when it is installed.
 """
 
-from .answers import Address, Descriptors, Explanation, Signature, Signed
+import sys
+
+from . import endpoint, responses
 from .asynchronous import AsyncQuorate, AsyncRequest, AsyncVault
 from .blocking import Quorate, Request, Vault
 from .errors import (
@@ -20,7 +22,12 @@ from .errors import (
     Unreachable,
     Unsatisfiable,
 )
+from .responses import Address, Descriptors, Explanation, Signature, Signed
 from .signing import SignedCalls
+
+# The names that these two modules had in 0.2.0.
+answers = sys.modules[f"{__name__}.answers"] = responses
+site = sys.modules[f"{__name__}.site"] = endpoint
 
 __all__ = [
     "Address",

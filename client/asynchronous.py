@@ -7,9 +7,9 @@ from typing import Any, Self, TypeVar, Unpack
 import httpx2
 
 from . import steps
-from .answers import Address, Answer, Descriptors, Explanation, RequestData
+from .endpoint import Site
 from .payloads import Wanted, erase_request, sign_request
-from .site import Site
+from .responses import Address, Answer, Descriptors, Explanation, RequestData
 from .steps import HOUR_S, Requests, Steps
 
 T = TypeVar("T")

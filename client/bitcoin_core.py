@@ -8,9 +8,9 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from .answers import Signed
 from .blocking import Request, Vault
 from .errors import ApiError, QuorateError, StillWaiting
+from .responses import Signed
 
 # Bitcoin Core's chain names, mapped to the API's chain names.
 CHAINS = {

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from .answers import Explanation
+from .responses import Explanation
 
 _SAFE = "Asking again is safe: it is the same request."
 # Hints for the API's error codes (docs/api.md).

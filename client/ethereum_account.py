@@ -13,9 +13,9 @@ from eth_account.signers.local import LocalAccount
 from eth_utils import keccak
 from hexbytes import HexBytes
 
-from .answers import Address
 from .errors import NotVerified, QuorateError
 from .ethereum_transaction import signed, v_of
+from .responses import Address
 
 if TYPE_CHECKING:
     from .blocking import Vault

@@ -8,8 +8,8 @@ from solders.pubkey import Pubkey
 from solders.signature import Signature
 from solders.transaction import VersionedTransaction
 
-from .answers import Address
 from .errors import NotVerified, StillWaiting
+from .responses import Address
 
 if TYPE_CHECKING:
     from .blocking import Vault

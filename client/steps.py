@@ -12,8 +12,8 @@ from typing import Any, Generic, TypeVar
 
 import httpx2
 
-from .answers import Address, Answer, Descriptors, Explanation, RequestData
 from .errors import ENDS, ApiError, QuorateError, StillWaiting, Unreachable
+from .responses import Address, Answer, Descriptors, Explanation, RequestData
 
 T = TypeVar("T")
 R = TypeVar("R", bound=RequestData)

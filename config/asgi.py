@@ -24,14 +24,14 @@ _calls.propagate = _logs_calls
 from django.conf import settings  # noqa: E402
 from django.urls import get_resolver  # noqa: E402
 
-from config.handler import Handler  # noqa: E402
-from config.layers.any_origin import AnyOrigin  # noqa: E402
-from config.layers.asgi_types import App, Receive, Scope, Send, is_under  # noqa: E402
-from config.layers.body_cap import BodyCap  # noqa: E402
-from config.layers.programs import is_of_program  # noqa: E402
-from config.layers.request_ids import RequestIds  # noqa: E402
-from config.layers.response_signing import ResponseSigning  # noqa: E402
-from runtime import stopping  # noqa: E402
+from config.asgi_handler import Handler  # noqa: E402
+from config.middleware.api_fast_path import is_of_program  # noqa: E402
+from config.middleware.asgi_types import App, Receive, Scope, Send, is_under  # noqa: E402
+from config.middleware.body_limit import BodyCap  # noqa: E402
+from config.middleware.cors import AnyOrigin  # noqa: E402
+from config.middleware.request_ids import RequestIds  # noqa: E402
+from config.middleware.response_signing import ResponseSigning  # noqa: E402
+from quorate.runtime import shutdown  # noqa: E402
 
 
 class Site:
@@ -64,7 +64,7 @@ async def _lifespan(receive: Receive, send: Send) -> None:
     while True:
         message = await receive()
         if message["type"] == "lifespan.startup":
-            stopping.watch()
+            shutdown.watch()
             _load_for_good()
             try:
                 if embedded:

@@ -4,9 +4,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from config.addresses import server
 from config.environment import BadSetting
-from runtime import time_outs
+from config.url_parsing import server
+from quorate.runtime import db_timeouts
 
 
 def postgres(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
@@ -49,7 +49,7 @@ def one_session(settings: dict[str, Any]) -> str:
     names = {"dbname": "NAME", "user": "USER", "password": "PASSWORD", "host": "HOST", "port": "PORT"}
     options = {key: settings[name] for key, name in names.items() if settings[name]} | settings["OPTIONS"]
     del options["pool"]
-    limits = " ".join(f"-c {name}={value}" for name, value in time_outs.LIMITS.items())
+    limits = " ".join(f"-c {name}={value}" for name, value in db_timeouts.LIMITS.items())
     options["options"] = f"{limits} {options.get('options', '')}".strip()
     return f"postgresql://?{urlencode(options, quote_via=quote)}"
 

@@ -12,7 +12,7 @@ from celery.worker import WorkController
 from celery.worker import state as worker_state
 
 from config.celery import app
-from runtime.pulse import Scheduler
+from quorate.runtime.celery_heartbeats import Scheduler
 
 _STOP_TIMEOUT_S = 10.0
 
@@ -36,16 +36,16 @@ class EmbeddedWorker:
 
     def start(self) -> None:
         """Release stale leases, start both threads and enqueue the first sweep."""
-        from runtime import workers
+        from quorate.runtime import task_queue
+        from quorate.webhooks import delivery_worker
         from tss import jobs
-        from webhooks import courier
 
         # Any lease that is still held belongs to a thread of the previous process.
         jobs.release_all()
-        courier.release_all()
+        delivery_worker.release_all()
         self._thread.start()
         self._beat.start()
-        workers.call("tss.tasks.sweep")
+        task_queue.call("tss.tasks.sweep")
 
     def stop(self) -> None:
         """Stop both threads after the current task. Raises RuntimeError if the worker does not stop."""

@@ -4,8 +4,8 @@ from django.contrib import admin
 from django.urls import include, path
 from django.views.generic import RedirectView
 
-from config.views import event_stream, openapi, site
-from waas import signer_api
+from config.views import event_stream, openapi, service_endpoints
+from quorate.waas import signer_api
 
 urlpatterns = [
     # The inbox redirects anonymous users to the login page.
@@ -14,20 +14,20 @@ urlpatterns = [
     path("v2/events/stream", event_stream.EventStream.as_view()),
     path("v2/", include("vaults.api.urls")),
     path("v2/", include("tss.api.urls")),
-    path("v2/", include("webhooks.api.urls")),
+    path("v2/", include("quorate.webhooks.api.urls")),
     path("", include("tss.node_urls")),
-    path("", include("relay.urls")),
-    path("api/v0/", include("waas.api.urls")),
+    path("", include("quorate.relay.urls")),
+    path("api/v0/", include("quorate.waas.api.urls")),
     path("node/v1/wallets", signer_api.sync),
-    path("", include("rpc.urls")),
-    path("account/", include("accounts.urls")),
-    path("admin/desk/", include("desk.urls")),
+    path("", include("quorate.rpc.urls")),
+    path("account/", include("quorate.accounts.urls")),
+    path("admin/desk/", include("quorate.dashboard.forms.urls")),
     path("admin/", admin.site.urls),
-    path(".well-known/quorate-response-key", site.response_key),
-    path("docs/api", site.api_page),
-    path("livez", site.alive),
-    path("readyz", site.ready),
-    path("metrics", site.metrics),
+    path(".well-known/quorate-response-key", service_endpoints.response_key),
+    path("docs/api", service_endpoints.api_page),
+    path("livez", service_endpoints.alive),
+    path("readyz", service_endpoints.ready),
+    path("metrics", service_endpoints.metrics),
 ]
 
 handler400 = "config.views.error_pages.bad_request"

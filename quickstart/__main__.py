@@ -17,7 +17,7 @@ from quickstart.demo import Demo, DemoFailed, Options
 from quickstart.nodes import DemoNode, NodeError
 from quickstart.processes import ProcessDied
 from quickstart.recovery import DrillFailed, reveal
-from quickstart.story import StoryFailed
+from quickstart.scenario import StoryFailed
 from quickstart.wallets import WalletCallFailed, how_to_refresh
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 
 from quickstart.nodes import DemoNode, NodeError
-from signers.vault.node import open_store
+from signers.workflow.node import open_store
 
 
 class TrustAnchors:

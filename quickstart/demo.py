@@ -20,9 +20,9 @@ from client import Quorate
 from quickstart import recovery, wallets
 from quickstart.nodes import DemoNode, in_parallel
 from quickstart.processes import ROOT, Processes, python
-from quickstart.record import Record
+from quickstart.scenario import Story
 from quickstart.site_setup import NODES
-from quickstart.story import Story
+from quickstart.state_file import Record
 
 
 class DemoFailed(Exception):

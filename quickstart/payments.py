@@ -1,10 +1,10 @@
 """The demo's two example payments: one that a node's rule allows, and one that exceeds the rule's limit."""
 
+from chains.decoders.ethereum import Transaction
+from chains.decoders.registry import effects
 from mpc.message_hash import hash_message
-from wire.book import Book, Payee, Token
-from wire.effects.ethereum import Transaction
-from wire.effects.reader import effects
-from wire.effects.words import summary
+from wire.address_book import Book, Payee, Token
+from wire.summaries.effects import summary
 
 PATH = "m/44/60/0/0/0"
 PAID, REFUSED = 12_500, 25_000

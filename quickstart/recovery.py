@@ -8,7 +8,7 @@ from pathlib import Path
 
 from quickstart.nodes import DemoNode, in_parallel
 from quickstart.processes import ROOT
-from quickstart.record import Record
+from quickstart.state_file import Record
 
 # Enough holders of the Main group to recover the key.
 HOLDERS = ("alice", "carol")

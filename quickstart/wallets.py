@@ -15,7 +15,7 @@ import urllib3
 import product
 from quickstart.nodes import DemoNode
 from quickstart.processes import Processes
-from quickstart.record import Record
+from quickstart.state_file import Record
 
 USER = "demo-user"
 # The demo allows neither import nor export of private keys.

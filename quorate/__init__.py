@@ -1,4 +1,8 @@
-"""The `quorate` command. Importing this package also adds the project's folders to Python's path."""
+"""The top-level package of an installation. Importing it adds the project's other folders to Python's path.
+
+In the `quorate` distribution it holds the command, the setup, and the supporting Django apps with their
+runtime. The `quorate-signer` distribution uses this file as its own `__init__.py`.
+"""
 
 import sys
 from pathlib import Path

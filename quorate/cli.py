@@ -60,7 +60,7 @@ def quickstart(rest: tuple[str, ...]) -> None:
 @_rest
 def setup(rest: tuple[str, ...]) -> None:
     """Install a production coordinator (safe to run again)."""
-    sys.exit(import_module("installation.__main__").main(list(rest)))
+    sys.exit(import_module("quorate.setup.__main__").main(list(rest)))
 
 
 @main.command(context_settings=_PASS_ON)
@@ -173,7 +173,7 @@ def _celery(*arguments: str) -> None:
 
 def _load_site(file: Path | None) -> None:
     """Load the coordinator's settings from `file`, $QUORATE_ENV_FILE or the default environment file."""
-    from installation.environment_file import DEFAULT
+    from quorate.setup.environment_file import DEFAULT
 
     if file is None and (named := os.environ.get("QUORATE_ENV_FILE")):
         file = Path(named)
@@ -190,7 +190,7 @@ def _load(file: Path | None) -> None:
     """
     from django.core.exceptions import ImproperlyConfigured
 
-    from installation.environment_file import EnvironmentFileError, read
+    from quorate.setup.environment_file import EnvironmentFileError, read
 
     try:
         for name, value in (read(file) if file else {}).items():

@@ -9,7 +9,7 @@ from celery import signals
 
 from config.settings import service_signer as settings
 from signers.cli import main as signer
-from signers.operate import Stopped, stopping
+from signers.daemon import Stopped, stopping
 
 # The pause between attempts is long, because the key command may call a KMS that counts requests.
 _AGAIN_S = 10

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
 
+from chains.confusables import is_visible
 from mpc.errors import MPCError
-from wire.canonical import CanonicalError
+from wire.canonical_json import CanonicalError
 from wire.fields import WireError
-from wire.scripts import is_visible
 
 
 def plain(text: str, limit: int = 1 << 15) -> str:

@@ -34,7 +34,10 @@ class Tree(BuildHookInterface[Any]):
             str(project / "quorate" / "__init__.py"): "quorate_signer/__init__.py",
             str(signers / "__main__.py"): "quorate_signer/__main__.py",
             str(project / "LICENSE"): "quorate_signer/LICENSE",
-            **{str(project / name): f"{tree}/{name}" for name in ("product.py", "mpc", "wire", "docs")},
+            **{
+                str(project / name): f"{tree}/{name}"
+                for name in ("product.py", "mpc", "chains", "wire", "docs")
+            },
             **{
                 str(each): f"{tree}/signers/{each.name}"
                 for each in signers.iterdir()

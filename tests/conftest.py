@@ -17,14 +17,14 @@ from django.urls import reverse
 from hypothesis import HealthCheck
 from hypothesis import settings as hypothesis_settings
 
-from config.layers.static_files import StaticFile, StaticFiles, WhiteNoiseMiddleware
+from config.middleware.static_files import StaticFile, StaticFiles, WhiteNoiseMiddleware
 from mpc.session import PairSetup, pair_setup_for
-from runtime import rates
-from signers.backups import nodes as backups
-from signers.store.sealing import KdfCost
-from tests import standing
+from quorate.runtime import rate_limiter
+from signers.backups import backup_restore as backups
+from signers.store.encryption import KdfCost
+from tests import fixture_cache
 from tests.scheduling import Scheduling, place
-from wire import session
+from wire import ceremony_context
 
 # No test fails because it is slow: on a busy machine, the first example in a fresh clone takes seconds,
 # because Hypothesis sorts all of Unicode. A fixture may be shared by all examples of a test.
@@ -42,12 +42,12 @@ def pytest_configure() -> None:
     # Every test client instantiates the middleware again, which would search for static files each time.
     StaticFiles.add_files_from_finders = _same_files
 
-    session.pair_setup_for = _pair_setup
+    ceremony_context.pair_setup_for = _pair_setup
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    standing.PAIRED = item.get_closest_marker("paired") is not None
+    fixture_cache.PAIRED = item.get_closest_marker("paired") is not None
 
 
 def _pair_setup(curves: Collection[str], holders: int) -> PairSetup:
@@ -55,7 +55,7 @@ def _pair_setup(curves: Collection[str], holders: int) -> PairSetup:
 
     Large groups skip it too. It takes most of a KeyGen's time, and few tests sign with ECDSA.
     """
-    return pair_setup_for(curves, holders) if standing.PAIRED else PairSetup.NONE
+    return pair_setup_for(curves, holders) if fixture_cache.PAIRED else PairSetup.NONE
 
 
 _files: dict[str, StaticFile] = {}
@@ -98,7 +98,9 @@ def _import_the_second_half(config: pytest.Config) -> None:
     """
     worker = getattr(config, "workerinput", {"workerid": "gw0"})["workerid"]
     if int(worker.removeprefix("gw")) % 2 and config.args_source is config.ArgsSource.TESTPATHS:
-        files = sorted(path for path in config.rootpath.glob("tests/*/test_*.py"))
+        files = sorted(
+            set(config.rootpath.glob("tests/*/**/test_*.py")) - set(config.rootpath.glob("tests/live/*/*"))
+        )
         for path in reversed(files[len(files) // 2 :]):
             import_module(".".join(path.relative_to(config.rootpath).with_suffix("").parts))
 
@@ -145,8 +147,8 @@ def _delete_rows(operations: Any, style: Any, tables: list[str], **options: Any)
 @pytest.fixture
 def own_rates(monkeypatch: pytest.MonkeyPatch) -> None:
     """Give the test its own rate limit counters, because user ids repeat between tests."""
-    monkeypatch.setattr(rates, "_local", rates._Local())
-    monkeypatch.setattr(rates, "_PREFIX", f"{rates._PREFIX}{secrets.token_hex(4)}:")
+    monkeypatch.setattr(rate_limiter, "_local", rate_limiter._Local())
+    monkeypatch.setattr(rate_limiter, "_PREFIX", f"{rate_limiter._PREFIX}{secrets.token_hex(4)}:")
 
 
 @pytest.fixture(scope="session")

@@ -124,7 +124,7 @@ def _embedded(env: dict[str, str]) -> Stage:
 
 def _marked(marker: str) -> list[str]:
     """Return the test files that use the marker. Collecting all the other files would be slow."""
-    files = sorted((ROOT / "tests").glob("*/test_*.py"))
+    files = sorted((ROOT / "tests").rglob("test_*.py"))
     return [str(file) for file in files if f"pytest.mark.{marker}" in file.read_text()]
 
 

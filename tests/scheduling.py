@@ -9,15 +9,15 @@ LIVE = "tests/live/"
 # The tests that take minutes, longest first, so that only short tests are left at the end.
 _LONG = (
     "tests/live/quickstart",
-    "tests/live/approving",
-    "tests/live/asking",
-    "tests/live/test_sharing.py",
-    "tests/live/killing",
+    "tests/live/auto_approval",
+    "tests/live/manual_approval",
+    "tests/live/test_key_lifecycle.py",
+    "tests/live/crashes",
     "tests/live/wallets",
     LIVE,
     "tests/signers/test_resume.py",
-    "tests/tss/test_many_requests.py",
-    "tests/dashboard/test_many_requests.py",
+    "tests/tss/test_query_cost.py",
+    "tests/quorate/dashboard/test_query_cost.py",
 )
 
 

@@ -76,7 +76,7 @@ def test_arrows_point_down_only(package: str) -> None:
 
 
 def test_the_outbox_lies_below_those_who_write_it() -> None:
-    """The lower part of webhooks/ knows nobody; the apps that emit know nothing of the upper part."""
+    """The lower part of quorate/webhooks/ knows nobody; the apps that emit know nothing of the upper part."""
     lower = {"outbox", "models", "catalogue"}
     for name in lower:
         for used in imports(ROOT / "webhooks" / f"{name}.py"):

@@ -3,7 +3,7 @@ reused.
 
 The server is uvicorn. The arrival of the next request fires its keep-alive timer, instead of the clock. That
 is the order of events in the real race: the client has found the connection open and has sent its request,
-and the server closes without responding. Webhooks are tested in tests/webhooks/test_delivery.py.
+and the server closes without responding. Webhooks are tested in tests/quorate/webhooks/test_delivery.py.
 """
 
 import asyncio
@@ -25,16 +25,16 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 import product
 from client import AsyncQuorate, Quorate, steps
 from client.signing import _hash
-from installation import trial
 from quickstart.wallets import User
 from quorate import cli
-from rpc.chain import Chain
-from signers.api.rule_server_client import RuleServerClient
+from quorate.rpc.provider import Chain
+from quorate.setup import smoke_test
 from signers.coordinator.transport import HttpTransport, JsonClient, TransportError
-from signers.local.relay import HttpRelay
-from signers.store.sealing import Secret
-from signers.vault import channel
-from signers.vault.node import create_node, open_store
+from signers.rooms.relay_client import HttpRelay
+from signers.store.encryption import Secret
+from signers.vertex_api.rule_server_client import RuleServerClient
+from signers.workflow import notification_transport
+from signers.workflow.node import create_node, open_store
 
 BODY = b'{"room_id":"room","purpose":"test","result":"0x1","public_key":"key"}'
 RESPONSE_KEY = SigningKey(bytes(32))
@@ -99,7 +99,7 @@ def wallet_user(server, folder):
 
 
 def notification(server, folder):
-    send = channel.sender(server.url)
+    send = notification_transport.sender(server.url)
     return lambda: send("text")
 
 
@@ -132,7 +132,7 @@ def enrolment(server, folder):
 
 
 def setup_check(server, folder):
-    return lambda: trial.response_key(server.port, "localhost")
+    return lambda: smoke_test.response_key(server.port, "localhost")
 
 
 @pytest.mark.parametrize(

@@ -9,8 +9,8 @@ import pytest
 from config.settings.base import QUORATE
 from signers.store.schema import STEPS
 from tests.campaigns.releases import RELEASES, TODAY, documented_way_back
-from wire import limits
-from wire.software import version_of
+from wire import node_api_limits
+from wire.software_version import version_of
 
 ROOT = Path(__file__).resolve().parent.parent
 DOCS = ROOT / "docs"
@@ -18,13 +18,22 @@ PAGES = [ROOT / "README.md", ROOT / "benchmarks" / "README.md", *sorted(DOCS.glo
 PROTOCOL, SECURITY, DEVELOPMENT = (
     (DOCS / f"{name}.md").read_text() for name in ("protocol", "security", "development")
 )
-PRODUCT = ("accounts", "audit", "dashboard", "mpc", "relay", "signers", "tss", "vaults", "waas", "wire")
+PRODUCT = ("chains", "mpc", "quorate", "signers", "tss", "vaults", "wire")
 # Errors whose codes travel between nodes, site and relay, and the modules that raise them.
 _REFUSALS = (
     r"(?:Refusal|SessionAbort|PasskeyError|ItemRefused|EnvelopeError|\w*(?:Fault|Participant|Coordinator))"
 )
 _RAISED = re.compile(_REFUSALS + r'\(\s*(?:[\w.]+,\s*)?"([a-z_]+)"')
-_SPEAK = ("mpc", "signers/checks", "signers/coordinator", "signers/store", "signers/vault", "tss", "wire")
+_SPEAK = (
+    "mpc",
+    "signers/checks",
+    "signers/coordinator",
+    "signers/store",
+    "signers/workflow",
+    "tss",
+    "wire",
+    "chains",
+)
 
 
 def sources(*folders: str) -> Iterator[tuple[Path, str]]:
@@ -66,21 +75,25 @@ def test_the_protocol_has_every_code_and_tag() -> None:
     codes = {code: path.name for path, text in sources(*_SPEAK) for code in _RAISED.findall(text)}
     assert len(codes) > 150
     assert not {code: name for code, name in codes.items() if f"`{code}`" not in PROTOCOL}
-    tags = {tag for _, text in sources("mpc", "wire") for tag in re.findall(r'"(quorate/[\w/-]+)"', text)}
+    tags = {
+        tag
+        for _, text in sources("mpc", "chains", "wire")
+        for tag in re.findall(r'"(quorate/[\w/-]+)"', text)
+    }
     assert not {tag for tag in tags if tag not in PROTOCOL}
 
 
 def test_the_protocol_has_the_limits_of_a_call() -> None:
     shown = dict(re.findall(r"^\| `(\w+)` \| (\d+) \|", PROTOCOL, re.M))
     sizes = {
-        **limits.MAX_ITEMS,
-        "wait_ms": limits.MAX_WAIT_MS,
-        "known": limits.MAX_KNOWN,
-        "passkeys": limits.MAX_KNOWN,
-        "sessions": limits.MAX_CEREMONIES,
-        "epochs": limits.MAX_EPOCHS,
-        "audit": limits.MAX_WORDS,
-        "backups": limits.MAX_BACKED_UP,
+        **node_api_limits.MAX_ITEMS,
+        "wait_ms": node_api_limits.MAX_WAIT_MS,
+        "known": node_api_limits.MAX_KNOWN,
+        "passkeys": node_api_limits.MAX_KNOWN,
+        "sessions": node_api_limits.MAX_CEREMONIES,
+        "epochs": node_api_limits.MAX_EPOCHS,
+        "audit": node_api_limits.MAX_WORDS,
+        "backups": node_api_limits.MAX_BACKED_UP,
     }
     assert shown == {name: str(limit) for name, limit in sizes.items()}
 

@@ -4,7 +4,7 @@ from django.contrib import admin
 from django.urls import reverse
 from django.utils.html import format_html
 
-from audit.read_only_admin import ReadOnlyAdmin
+from quorate.audit.read_only_admin import ReadOnlyAdmin
 from tss.models import (
     Approval,
     Ceremony,

@@ -12,14 +12,14 @@ from mpc.dealing_rules import Source
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
 from tss.models import Ceremony, ShareSet, TssRequest
-from wire import session
-from wire.ballot import holder_cards
-from wire.electorate import Vote, votes
+from wire import ceremony_context
 from wire.fields import WireError
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 from wire.intent import Intent
 from wire.manifest import Manifest
-from wire.policy import VaultPolicy
+from wire.required_approvals import Vote, votes
+from wire.vault_policy import VaultPolicy
+from wire.vote_checks import holder_cards
 
 
 @lru_cache(maxsize=512)
@@ -110,7 +110,9 @@ def source_statement(ceremony: Ceremony) -> Statement | None:
 
 def start_of(ceremony: Ceremony) -> Source:
     """Return the public data from which the ceremony's dealing starts. Raises like `source_certificate`."""
-    return session.dealing_source(intent_of(ceremony.request.intent), source_certificate(ceremony.request))
+    return ceremony_context.dealing_source(
+        intent_of(ceremony.request.intent), source_certificate(ceremony.request)
+    )
 
 
 def source_certificate(request: TssRequest) -> Certificate | None:
@@ -159,7 +161,7 @@ def node_ids(ceremony: Ceremony, indices: Iterable[int]) -> list[str]:
 def _signing_context(
     intent: str, source_manifest: str, attempt: int, signers: tuple[str, ...]
 ) -> SigningContext:
-    return session.signing_context(intent_of(intent), manifest_of(source_manifest), attempt, signers)
+    return ceremony_context.signing_context(intent_of(intent), manifest_of(source_manifest), attempt, signers)
 
 
 @lru_cache(maxsize=512)
@@ -167,4 +169,6 @@ def _context(
     intent: str, manifest: str, source_manifest: str, attempt: int, dealers: tuple[str, ...]
 ) -> SessionContext:
     source = manifest_of(source_manifest) if source_manifest else None
-    return session.session_context(intent_of(intent), manifest_of(manifest), source, attempt, dealers)
+    return ceremony_context.session_context(
+        intent_of(intent), manifest_of(manifest), source, attempt, dealers
+    )

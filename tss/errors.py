@@ -1,7 +1,7 @@
 """Internal exceptions of the request workflow. The errors that the API returns are in `vaults.errors`."""
 
 from vaults.errors import ServiceError
-from wire.canonical import CanonicalError
+from wire.canonical_json import CanonicalError
 from wire.envelope import EnvelopeError
 from wire.fields import WireError
 

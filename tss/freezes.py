@@ -8,11 +8,11 @@ from django.db.models import QuerySet
 from django.utils import timezone
 
 from quorate.db import BoundQuery, CompiledQuery
+from quorate.webhooks import outbox
 from tss.models import Freeze, ShareSet
 from tss.proofs import path_of, to_base64
 from vaults.errors import wrong_state
 from vaults.models import Group, Node, Vault
-from webhooks import outbox
 
 _OF_VAULT = CompiledQuery(
     lambda vault: Freeze.objects.filter(vault=vault, lifted_at=None).select_related("node").order_by("time")

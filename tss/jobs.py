@@ -17,7 +17,7 @@ from django.db import transaction
 from django.db.models import F, Q, QuerySet, Value
 from django.db.models.functions import Coalesce, Least
 
-from runtime import clock, workers
+from quorate.runtime import db_clock, task_queue
 from tss.models import Ceremony, CeremonyState, State, TssRequest
 
 DO_JOB = "tss.tasks.do_job"
@@ -33,7 +33,7 @@ class JobKind(StrEnum):
 
 def ring(kind: JobKind, reference: str) -> None:
     """Enqueue a job for the request or ceremony with the id `reference`, after the transaction commits."""
-    workers.call_after_commit(DO_JOB, kind.value, reference)
+    task_queue.call_after_commit(DO_JOB, kind.value, reference)
 
 
 def ring_waiting(vault_id: uuid.UUID) -> None:
@@ -46,24 +46,24 @@ def ring_waiting(vault_id: uuid.UUID) -> None:
 def _ring_waiting(vault_id: uuid.UUID) -> None:
     waiting = _open(JobKind.START_CEREMONY).filter(vault=vault_id)
     for request_id in waiting.values_list("pk", flat=True):
-        waiting.filter(pk=request_id).update(look_at=clock.stamp())
+        waiting.filter(pk=request_id).update(look_at=db_clock.stamp())
         deliver(JobKind.START_CEREMONY, request_id)
 
 
 def deliver(kind: JobKind, reference: str) -> None:
     """Enqueue a job immediately. If the broker is down, the sweeper enqueues it later."""
-    workers.call(DO_JOB, kind.value, reference)
+    task_queue.call(DO_JOB, kind.value, reference)
 
 
 def due(limit: int = 100) -> list[tuple[JobKind, str]]:
     """Return the jobs that are due and not leased, oldest first."""
     # This reads the clock instead of using a stamp, so that the sweeper notices when the clock is changed.
-    return [(JobKind(kind), reference) for _, kind, reference in _oldest(clock.now(), limit)]
+    return [(JobKind(kind), reference) for _, kind, reference in _oldest(db_clock.now(), limit)]
 
 
 def oldest_due_s() -> float | None:
     """Return how many seconds the oldest job has been due, or None if no job is due."""
-    now = clock.now()
+    now = db_clock.now()
     return next((max(0.0, (now - since).total_seconds()) for since, _, _ in _oldest(now, 1)), None)
 
 
@@ -76,7 +76,7 @@ def count() -> int:
 def release_all() -> None:
     """End all leases immediately. Call it only when all workers are known to have stopped."""
     for kind in JobKind:
-        _open(kind).filter(look_at__gt=clock.stamp()).update(look_at=clock.stamp())
+        _open(kind).filter(look_at__gt=db_clock.stamp()).update(look_at=db_clock.stamp())
 
 
 @dataclass(frozen=True)
@@ -101,7 +101,7 @@ class Turn:
 
     def postpone(self) -> None:
         """Schedule a retry after an error. Expiry and deadlines end a job that never succeeds."""
-        self.finish(clock.now() + _RETRY)
+        self.finish(db_clock.now() + _RETRY)
 
 
 def claim(kind: JobKind, reference: str) -> Turn | None:
@@ -110,8 +110,8 @@ def claim(kind: JobKind, reference: str) -> Turn | None:
     Claiming a job before it is due is harmless, because the step then only returns the time of the next
     check.
     """
-    until = clock.now() + timedelta(seconds=settings.QUORATE["JOB_LEASE_S"])
-    free = Q(look_at=None) | Q(look_at__lte=clock.stamp())
+    until = db_clock.now() + timedelta(seconds=settings.QUORATE["JOB_LEASE_S"])
+    free = Q(look_at=None) | Q(look_at__lte=db_clock.stamp())
     if kind is JobKind.START_CEREMONY:
         claimed = _open(kind).filter(free, pk=reference).update(look_at=until)
     else:

@@ -10,7 +10,7 @@ from django.utils import timezone
 from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, Metric
 from redis.exceptions import RedisError
 
-from runtime import signs
+from quorate.runtime import heartbeats as runtime_heartbeats
 from tss import jobs
 from tss.models import (
     OPEN_STATES,
@@ -22,7 +22,7 @@ from tss.models import (
     State,
     TssRequest,
 )
-from tss.nodes import backups
+from tss.nodes import backup_status
 from vaults.selectors import groups_in_use
 from wire.envelope import ROUND_MESSAGE
 
@@ -47,9 +47,9 @@ def _alive() -> Metric:
         "quorate_alive", "1 while worker, beat and sweeps give signs of life that Redis has.", labels=["part"]
     )
     try:
-        heartbeats = signs.alive()
+        heartbeats = runtime_heartbeats.alive()
     except RedisError:
-        heartbeats = dict.fromkeys(signs.FRESH_S, False)
+        heartbeats = dict.fromkeys(runtime_heartbeats.FRESH_S, False)
     for part, is_alive in heartbeats.items():
         gauge.add_metric([part], is_alive)
     return gauge
@@ -76,15 +76,15 @@ def _requests() -> Iterator[Metric]:
 
 def _backups() -> Iterator[Metric]:
     keyed = groups_in_use().values("vault").distinct().count()
-    safe = backups.recoverable().values("vault").distinct().count()
+    safe = backup_status.recoverable().values("vault").distinct().count()
     vaults = GaugeMetricFamily(
         "quorate_vaults", "Vaults with a key, by whether backups would give it back.", labels=["recoverable"]
     )
     vaults.add_metric(["yes"], safe)
     vaults.add_metric(["no"], keyed - safe)
     yield vaults
-    late = Q(drilled_at=None) | Q(drilled_at__lt=backups.drill_limit())
-    counts = backups.holders().aggregate(
+    late = Q(drilled_at=None) | Q(drilled_at__lt=backup_status.drill_limit())
+    counts = backup_status.holders().aggregate(
         missing=Count("pk", filter=Q(backed_up_at=None)), late=Count("node", filter=late, distinct=True)
     )
     yield GaugeMetricFamily(

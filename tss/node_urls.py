@@ -2,17 +2,17 @@
 
 from django.urls import path
 
-from tss.nodes import api, calls, history, introductions, policies, stream
+from tss.nodes import handlers, history, http_views, introductions, policies, stream
 
 urlpatterns = [
-    path("node/v1/anchor", api.answering(calls.anchor)),
-    path("node/v1/enrol", api.answering(calls.enrol)),
-    path("node/v1/freeze", api.answering(calls.freeze)),
-    path("node/v1/history", api.answering(history.compare)),
-    path("node/v1/introductions", api.answering(introductions.exchange)),
-    path("node/v1/items", api.items),
-    path("node/v1/peers", api.answering(calls.peers)),
-    path("node/v1/policies", api.answering(policies.exchange)),
+    path("node/v1/anchor", http_views.answering(handlers.anchor)),
+    path("node/v1/enrol", http_views.answering(handlers.enrol)),
+    path("node/v1/freeze", http_views.answering(handlers.freeze)),
+    path("node/v1/history", http_views.answering(history.compare)),
+    path("node/v1/introductions", http_views.answering(introductions.exchange)),
+    path("node/v1/items", http_views.items),
+    path("node/v1/peers", http_views.answering(handlers.peers)),
+    path("node/v1/policies", http_views.answering(policies.exchange)),
     path("node/v1/stream", stream.listen),
-    path("node/v1/sync", api.sync),
+    path("node/v1/sync", http_views.sync),
 ]

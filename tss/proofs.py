@@ -14,10 +14,10 @@ from typing import Any
 from django.db.models import prefetch_related_objects
 
 from quorate.db import BoundQuery, CompiledQuery
+from tss.approval_cache import approvals_of
 from tss.documents import intent_of
 from tss.errors import ItemRefused
 from tss.models import RequestType, ShareSet, State, TssRequest
-from tss.requests.approvals import approvals_of
 from wire.intent import Intent
 
 _DECREES = (RequestType.POLICY_CHANGE, RequestType.ROLE_CHANGE, RequestType.RECOVERY)

@@ -9,8 +9,8 @@ from django.urls import get_script_prefix, reverse
 
 from tss.models import Decision, State, TssRequest
 from tss.responses import COMPATIBLE_STATUS, ApprovalSummary, SourceGroup, TSSRequest, VoteCount
-from tss.votes import Tally, decisions_of, tallies
-from wire.canonical import CanonicalError
+from tss.vote_tally import Tally, decisions_of, tallies
+from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 
 _ID_PLACEHOLDER = "ID"

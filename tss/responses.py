@@ -18,7 +18,7 @@ from vaults.responses import (
     doc,
     one_of,
 )
-from wire.batch import PROTOCOLS
+from wire.sign_batch import PROTOCOLS
 from wire.signed_request import MAX_EXTERNAL_ID
 
 # Cobo's status for each state. It is less precise than the state (docs/api.md).

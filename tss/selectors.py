@@ -7,9 +7,9 @@ from django.db.models import BooleanField, Func, QuerySet, Value
 from django.db.models.functions import StrIndex, Upper
 
 from quorate.db import BoundQuery, CompiledQuery, preload
+from tss import approval_cache
 from tss.models import COMPATIBLE_TYPES, ShareSet, TssRequest
-from tss.requests import approvals
-from vaults import counts
+from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Node, Organisation, Vault
 
@@ -19,7 +19,7 @@ _ONE = CompiledQuery(
 
 
 def count_scope(group_id: uuid.UUID | str) -> str:
-    """Return the name of the counter (`vaults.counts`) for a target group's Cobo-compatible requests."""
+    """Return the name of the counter (`vaults.row_counts`) for a target group's Cobo-compatible requests."""
     return f"tss_requests:{group_id}"
 
 
@@ -31,7 +31,7 @@ def requests(organisation: Organisation) -> "QuerySet[TssRequest]":
 
 def queries(organisation: Organisation, request_id: str) -> list[BoundQuery]:
     """Return the queries that `get_request` runs, for `preload`."""
-    return [_ONE.bind(organisation=organisation.pk, request=request_id), approvals.query([request_id])]
+    return [_ONE.bind(organisation=organisation.pk, request=request_id), approval_cache.query([request_id])]
 
 
 def get_request(*, organisation: Organisation, request_id: str) -> TssRequest:
@@ -43,7 +43,7 @@ def get_request(*, organisation: Organisation, request_id: str) -> TssRequest:
         raise not_found("TSS request")
     request: TssRequest = found[0]
     # The voters are loaded later, because they matter only if a member created the request (R14).
-    approvals.know_approvals(request, approval_rows)
+    approval_cache.know_approvals(request, approval_rows)
     return request
 
 
@@ -62,7 +62,7 @@ def compatible_requests(*, vault: Vault, group_id: uuid.UUID) -> "QuerySet[TssRe
 
 def number_of_group(group_id: uuid.UUID | str) -> int:
     """Return the number of the group's Cobo-compatible requests, from a stored counter."""
-    return counts.total(count_scope(group_id))
+    return row_counts.total(count_scope(group_id))
 
 
 def first_set(node: Node, vault_id: str) -> ShareSet | None:

@@ -2,10 +2,10 @@
 
 from celery import shared_task
 
-from runtime import signs
-from tss import jobs, services
+from quorate.runtime import heartbeats
+from tss import jobs, retention, services
 from tss.ceremonies import driver
-from tss.requests import retention, schedule
+from tss.services import scheduled_refresh
 
 
 @shared_task(name=jobs.DO_JOB)
@@ -25,8 +25,8 @@ def sweep() -> None:
     for kind, reference in jobs.due():
         jobs.deliver(kind, reference)
     services.expire_overdue()
-    schedule.refresh_due()
-    signs.give(signs.SWEEP)
+    scheduled_refresh.refresh_due()
+    heartbeats.give(heartbeats.SWEEP)
 
 
 @shared_task(name="tss.tasks.prune")

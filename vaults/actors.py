@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from uuid import UUID
 
-from audit import services as audit
+from quorate.audit import services as audit
 from vaults.models import ApiKey, Member, Node, Organisation
 
 
@@ -41,7 +41,7 @@ class Actor:
     ) -> None:
         """Record an action of this actor in the audit log.
 
-        Call this last in the transaction (see `audit.services.record`).
+        Call this last in the transaction (see `quorate.audit.services.record`).
         """
         audit.record(
             actor=self.label,

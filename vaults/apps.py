@@ -8,10 +8,10 @@ class VaultsConfig(AppConfig):
     def ready(self) -> None:
         from django.contrib.auth.models import User
 
-        from audit import names
+        from quorate.audit import display_names
         from vaults import models
 
-        names.MODELS |= {
+        display_names.MODELS |= {
             "api_key": models.ApiKey,
             "enrolment_code": models.EnrolmentCode,
             "group": models.Group,

@@ -194,7 +194,7 @@ class Vault(models.Model):
     )
     name = models.CharField(max_length=30)
     type = models.CharField(max_length=16, choices=VaultType.choices)
-    policy = models.TextField()  # canonical JSON of wire.policy.VaultPolicy
+    policy = models.TextField()  # canonical JSON of wire.vault_policy.VaultPolicy
     created_at = models.DateTimeField(default=timezone.now, editable=False)
 
     class Meta:

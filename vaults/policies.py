@@ -7,10 +7,10 @@ from django.conf import settings
 
 from vaults.errors import invalid
 from vaults.models import Vault
-from wire.book import EMPTY
+from wire.address_book import EMPTY
 from wire.fields import WireError
 from wire.intent import ERASE, EXPORT, IMPORT, TYPES
-from wire.policy import VaultPolicy
+from wire.vault_policy import VaultPolicy
 
 # Approvers cannot create requests, because the requester should not also approve (R14). Auditors only read.
 _FIRST_CREATORS = ("admin", "operator", "robot")

@@ -9,8 +9,8 @@ from typing import Annotated, Any, Generic, NotRequired, TypedDict, TypeVar
 
 from msgspec import Meta
 
+from chains.address_types import KINDS
 from vaults import models
-from wire.address_types import KINDS
 
 T = TypeVar("T")
 

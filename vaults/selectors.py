@@ -11,7 +11,7 @@ from typing import TypeVar
 from django.db.models import Model, Prefetch, Q, QuerySet, Sum
 
 from quorate.db import BoundQuery, CompiledQuery
-from vaults import counts
+from vaults import row_counts
 from vaults.errors import not_found
 from vaults.models import Group, GroupStatus, Holder, Node, NodeKind, Organisation, Project, Vault
 
@@ -156,7 +156,7 @@ def peers(*, node: Node) -> "QuerySet[Node]":
     )
 
 
-# These functions return the counter keys for `vaults.counts`. Each list that shows a total has one.
+# These functions return the counter keys for `vaults.row_counts`. Each list that shows a total has one.
 
 
 def projects_scope(organisation_id: uuid.UUID) -> str:
@@ -181,7 +181,7 @@ def number_of_holders(*, vault: Vault, groups: list[Group] | None = None) -> int
     A filter lists only a few groups, so their sizes are added up instead of using a counter.
     """
     if groups is None:
-        return counts.total(holders_scope(vault.id))
+        return row_counts.total(holders_scope(vault.id))
     ids = [group.id for group in groups]
     listed = Group.objects.filter(pk__in=ids, retired_at=None)
     return listed.aggregate(total=Sum("participants"))["total"] or 0

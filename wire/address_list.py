@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from chains import addresses
+from chains.address_types import KINDS, Kind
+from chains.bitcoin.descriptors import descriptors
 from mpc.errors import InvalidParameters
 from mpc.signing import MAX_STEPS
 from mpc.xpub import HARDENED, ExtendedPublicKey, parse_path, path_text
-from wire import addresses
-from wire.address_types import KINDS, Kind
-from wire.descriptors import descriptors
 from wire.fields import WireError
 
 DEFAULT_COUNT, MAX_COUNT = 20, 100

@@ -5,7 +5,7 @@ from hashlib import sha256
 from coincurve import PublicKey
 from coincurve.ecdsa import cdata_to_der, der_to_cdata
 
-from wire.signatures import verify_signature
+from wire.signed_record import verify_signature
 
 MAX_SIGNATURE = 72
 

@@ -5,7 +5,7 @@ from typing import Annotated
 
 from mpc.encoding import tagged_hash
 from wire.record import Hash, Signature, Time, text
-from wire.signatures import Signed
+from wire.signed_record import Signed
 
 # A rejection ends the request. A withdrawal takes back the holder's own approval. Both are binding for the
 # node that signed them (R13).

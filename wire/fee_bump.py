@@ -6,13 +6,13 @@ The coordinator builds them, and a node builds them again to check what an API c
 from collections.abc import Iterator
 from dataclasses import replace
 
-from wire.batch import PSBT, Batch, Payload
-from wire.bitcoin.replacement import Irreplaceable, replacement
-from wire.bitcoin.spend import Spend
-from wire.effects.ethereum import Transaction
+from chains.bitcoin.replace_by_fee import Irreplaceable, replacement
+from chains.bitcoin.spend import Spend
+from chains.decoders.ethereum import Transaction
+from wire.conflict_keys import payments
 from wire.fields import WireError
 from wire.intent import Intent
-from wire.slots import payments
+from wire.sign_batch import PSBT, Batch, Payload
 
 # Fee increases in percent. Ethereum nodes reject a replacement that offers less than 10 percent more, or less
 # than double for blobs (go-ethereum's `txpool.pricebump` and `blobpool.pricebump`).

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Self
 
-from wire.canonical import MAX_SAFE_INTEGER, Json
+from wire.canonical_json import MAX_SAFE_INTEGER, Json
 
 # The pattern does not match pairs of digits, because a repeated group takes ten times as long.
 _HEX = re.compile(r"[0-9a-f]*")

@@ -11,15 +11,15 @@ from typing import Annotated, Self
 
 from mpc.encoding import tagged_hash
 from wire.approval import APPROVE
-from wire.assertion import PasskeyError
-from wire.ballot import verify_passkey
-from wire.canonical import canonical_bytes
+from wire.canonical_json import canonical_bytes
 from wire.fields import WireError
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 from wire.intent import ERASE, EXPORT, KEY_GEN_FROM_KEY_GROUP, SIGN
-from wire.passkey import PasskeyApproval
+from wire.passkey_approval import PasskeyApproval
 from wire.record import Form, Id, Record, Time, one, text
-from wire.signatures import verify_signature
+from wire.signed_record import verify_signature
+from wire.vote_checks import verify_passkey
+from wire.webauthn_assertion import PasskeyError
 
 # Request types that a freeze stops.
 STOPPED = (SIGN, EXPORT, KEY_GEN_FROM_KEY_GROUP, ERASE)

@@ -12,8 +12,8 @@ from typing import Annotated, Self
 from mpc.curves import CURVE_NAMES, curve_named
 from mpc.errors import MPCError
 from mpc.xpub import ExtendedPublicKey
-from wire.batch import Batch
 from wire.fields import Fields, WireError
+from wire.key_import_export import Importer, Recipient
 from wire.manifest import MAX_PARTICIPANTS, ROLES
 from wire.payloads import Reading, derived, read
 from wire.record import (
@@ -32,7 +32,7 @@ from wire.record import (
     text,
     texts,
 )
-from wire.transfer import Importer, Recipient
+from wire.sign_batch import Batch
 
 KEY_GEN, KEY_GEN_FROM_KEY_GROUP, RECOVERY = "KeyGen", "KeyGenFromKeyGroup", "Recovery"
 REFRESH, RESHARE = "Refresh", "Reshare"

@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from mpc.encoding import tagged_hash
-from wire import identity
+from wire import holder_card
 from wire.fields import Fields, WireError
-from wire.identity import KINDS, HolderCard
+from wire.holder_card import KINDS, HolderCard
 from wire.record import Hash, Id, Signature, text
-from wire.signatures import Signed
+from wire.signed_record import Signed
 
 _TAG = "quorate/introduction/v1"
 
@@ -45,5 +45,5 @@ class Introduction(Signed):
 
     def check(self, fields: Fields) -> None:
         # The id must follow from the keys, so that the id alone tells which keys were verified (R4).
-        if self.node_id != identity.node_id(self.signing_key, self.encryption_key):
+        if self.node_id != holder_card.node_id(self.signing_key, self.encryption_key):
             raise WireError(fields.path("node_id"), "is not the id of these keys")

@@ -5,9 +5,9 @@ from functools import cached_property
 from typing import Annotated
 
 from mpc.encoding import tagged_hash
-from wire.canonical import Json
+from wire.canonical_json import Json
 from wire.fields import Fields, WireError
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 from wire.record import Form, Id, Positive, Record, text
 
 ROLES = ("main", "signing", "recovery")

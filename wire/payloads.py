@@ -9,18 +9,18 @@ from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache
 from typing import Protocol
 
+from chains.addresses import ethereum
+from chains.bitcoin.spend import Spend
+from chains.decoders import eip712_effects, registry
+from chains.decoders.effects import Effect, Text, Unreadable
+from chains.decoders.eip712 import TypedData
+from chains.decoders.signed_output import finished
+from chains.schemes import BIP340, ECDSA, ED25519, ED25519_COBO
 from mpc.message_hash import NO_HASH
 from mpc.signing import Signature
 from mpc.xpub import ExtendedPublicKey
-from wire.addresses import ethereum
-from wire.batch import EVM, EVM_TYPED, HIDDEN, PROTOCOLS, PSBT, RAW, SOLANA, Batch, BatchItem, Payload
-from wire.bitcoin.spend import Spend
-from wire.effects import authorizations, reader
-from wire.effects.effect import Effect, Text, Unreadable
-from wire.effects.finished import finished
-from wire.effects.typed_data import TypedData
 from wire.fields import WireError
-from wire.schemes import BIP340, ECDSA, ED25519, ED25519_COBO
+from wire.sign_batch import EVM, EVM_TYPED, HIDDEN, PROTOCOLS, PSBT, RAW, SOLANA, Batch, BatchItem, Payload
 
 _KECCAK = "keccak256"
 
@@ -47,7 +47,7 @@ class Reading(Protocol):
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
-        """Return the effects with the amounts that release 0.2.0 found (see wire.effects)."""
+        """Return the effects with the amounts that release 0.2.0 found (see chains.decoders)."""
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         """Return the signed transaction or wallet signature, as result fields of the API.
@@ -78,11 +78,11 @@ class Message:
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
-        return reader.effects(self.scheme, self.hash, self.item.message)
+        return registry.effects(self.scheme, self.hash, self.item.message)
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
-        return reader.effects(self.scheme, self.hash, self.item.message, legacy=True)
+        return registry.effects(self.scheme, self.hash, self.item.message, legacy=True)
 
     def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
         return finished(self.scheme, self.hash, self.item.message, *signatures)
@@ -107,11 +107,11 @@ class TypedMessage:
 
     @cached_property
     def effects(self) -> tuple[Effect, ...]:
-        return tuple(authorizations.effects(self.read, self._signer))
+        return tuple(eip712_effects.effects(self.read, self._signer))
 
     @property
     def legacy_effects(self) -> tuple[Effect, ...]:
-        return tuple(authorizations.effects(self.read, self._signer, legacy=True))
+        return tuple(eip712_effects.effects(self.read, self._signer, legacy=True))
 
     @cached_property
     def _signer(self) -> str:
@@ -150,7 +150,7 @@ def _message(payload: Payload, batch: Batch, root: ExtendedPublicKey) -> Reading
 
 
 def _transaction(payload: Payload, batch: Batch, root: ExtendedPublicKey) -> Reading:
-    if reader.transaction(batch.scheme, batch.hash, payload.data) is None:
+    if registry.transaction(batch.scheme, batch.hash, payload.data) is None:
         raise Unreadable(f"no transaction of kind {payload.kind} that waits for its signature")
     return _message(payload, batch, root)
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from typing import Annotated
 
 from mpc.encoding import tagged_hash
-from wire.canonical import canonical_bytes
+from wire.canonical_json import canonical_bytes
 from wire.record import Hash, Id, Positive, Record, Signature, Time, several
-from wire.signatures import Signed
+from wire.signed_record import Signed
 
 MAX_GROUPS = 4096
 _TAG = "quorate/policy-statement/v1"

@@ -16,7 +16,7 @@ from functools import cache, lru_cache, partial
 from types import UnionType
 from typing import Annotated, Any, ClassVar, Self, get_args, get_origin, get_type_hints
 
-from wire.canonical import Json, canonical_bytes, parse_canonical
+from wire.canonical_json import Json, canonical_bytes, parse_canonical
 from wire.fields import Fields, WireError
 
 # Larger documents are not cached, so that a sender of ever new documents cannot fill the memory.

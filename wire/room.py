@@ -13,11 +13,11 @@ from mpc.base58 import b58decode, b58encode
 from mpc.encoding import tagged_hash
 from mpc.errors import EncodingError
 from mpc.session import MAX_PARTICIPANTS
-from wire.canonical import Json
+from wire.canonical_json import Json
 from wire.envelope import MAX_ENVELOPE
 from wire.fields import Fields, WireError
 from wire.record import Form, Record, Signature, identifier, integer, texts
-from wire.signatures import verify_signature
+from wire.signed_record import verify_signature
 
 MAX_PARTY_ID = 100
 MAX_WAIT_MS = 60_000

@@ -12,21 +12,21 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import Annotated
 
+from chains.bitcoin.replace_by_fee import Irreplaceable
+from chains.bitcoin.spend import Spend
+from chains.decoders.effects import Unreadable
 from mpc.errors import MPCError
 from wire.api_signature import MAX_SIGNATURE, is_signed_by
-from wire.asked_batch import read_batch, resolved
-from wire.batch import Batch
-from wire.bitcoin.replacement import Irreplaceable
-from wire.bitcoin.spend import Spend
-from wire.canonical import CanonicalError, Json, canonical_bytes, parse_json
-from wire.effects.effect import Unreadable
+from wire.batch_input import read_batch, resolved
+from wire.canonical_json import CanonicalError, Json, canonical_bytes, parse_json
+from wire.client_fields import GivenFields
+from wire.conflict_keys import payments
 from wire.fee_bump import replacing_batch
 from wire.fields import Fields, WireError
-from wire.given import GivenFields
 from wire.intent import SIGN, Intent
 from wire.payloads import Reading
 from wire.record import Form, Record, data, several
-from wire.slots import payments
+from wire.sign_batch import Batch
 
 # The same limit as for the header Idempotency-Key, so that a client can use one value for both.
 MAX_EXTERNAL_ID = 255

@@ -3,9 +3,9 @@
 import re
 from collections.abc import Iterable, Mapping
 
-from wire.amounts import MAX_DECIMALS, Amounts, decimal
-from wire.book import Book
-from wire.effects.effect import Allow, Effect, Pay, Text
+from chains.amounts import MAX_DECIMALS, Amounts, decimal
+from chains.decoders.effects import Allow, Effect, Pay, Text
+from wire.address_book import Book
 from wire.fields import Fields, WireError
 from wire.record import Form
 

@@ -10,7 +10,7 @@ from typing import Annotated
 
 from mpc.encoding import HASH_SIZE
 from mpc.session import MAX_PARTICIPANTS
-from wire.canonical import Json
+from wire.canonical_json import Json
 from wire.fields import Fields, WireError
 from wire.record import Form, Id, Record, integer, text, texts
 
@@ -49,7 +49,7 @@ class WalletOrder(Record):
     * `threshold`, `client_ids` and `server_shares` describe the new share set, and are 0 or empty if none is
       created. `client_ids` are the one-time ids of the client's parties.
     * `message_hash` is the SHA-256 of the text to sign, in hex. `address_type` selects how it is signed
-      (`wire.chains`).
+      (`chains.wallet_chains`).
     * `recipient` is the party that receives an exported key.
     """
 

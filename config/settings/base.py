@@ -10,39 +10,38 @@ BASE_DIR = Path(__file__).resolve().parent.parent.parent
 
 INSTALLED_APPS = [
     # The dashboard comes before Django's admin, because it overrides the admin's templates.
-    "dashboard.apps.DashboardConfig",
-    "dashboard.apps.QuorateAdminConfig",
+    "quorate.dashboard.apps.DashboardConfig",
+    "quorate.dashboard.apps.QuorateAdminConfig",
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.sessions",
     "django.contrib.messages",
     "django.contrib.staticfiles",
     "rest_framework",
-    "audit",
-    "webhooks",
+    "quorate.audit",
+    "quorate.webhooks",
     "vaults",
     "tss",
-    "accounts",
-    "desk.apps.DeskConfig",
-    "relay",
-    "waas",
-    "rpc",
+    "quorate.accounts",
+    "quorate.relay",
+    "quorate.waas",
+    "quorate.rpc",
 ]
 
 # Every entry must be async-capable, so that long polls hold no thread.
 # WARNING: `answer_programs` calls the views of the API, the nodes, the relay and the health checks itself.
 # The entries below it never see these requests: put middleware that must see them above it.
 MIDDLEWARE = [
-    "config.layers.csp.content_security_policy",
-    "config.layers.programs.answer_programs",
+    "config.middleware.csp.content_security_policy",
+    "config.middleware.api_fast_path.answer_programs",
     "django.middleware.security.SecurityMiddleware",
-    "config.layers.static_files.StaticFiles",
+    "config.middleware.static_files.StaticFiles",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "django.middleware.common.CommonMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
-    "accounts.sessions.EndWithRole",
-    "config.layers.page_rates.PageRates",
+    "quorate.accounts.sessions.EndWithRole",
+    "config.middleware.page_rate_limit.PageRates",
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
@@ -62,7 +61,7 @@ TEMPLATES = [
                 "django.template.context_processors.request",
                 "django.contrib.auth.context_processors.auth",
                 "django.contrib.messages.context_processors.messages",
-                "config.views.page_words.commands",
+                "config.views.context_processors.commands",
             ],
         },
     }
@@ -131,9 +130,9 @@ CELERY_BROKER_CONNECTION_RETRY_ON_STARTUP = True
 CELERY_BROKER_CONNECTION_MAX_RETRIES = None
 CELERY_TASK_DEFAULT_QUEUE = "coordinator"
 # These modules write the workers' heartbeats and keep a worker alive when it loses the broker.
-CELERY_IMPORTS = ("runtime.pulse", "runtime.lost_broker")
+CELERY_IMPORTS = ("quorate.runtime.celery_heartbeats", "quorate.runtime.celery_broker_loss")
 # This scheduler writes beat's heartbeat. It needs no state file, because the schedule is defined below.
-CELERY_BEAT_SCHEDULER = "runtime.pulse:Scheduler"
+CELERY_BEAT_SCHEDULER = "quorate.runtime.celery_heartbeats:Scheduler"
 # Tasks are short and mostly wait for the database. Threads share one connection pool, whereas each forked
 # child would open its own connections.
 CELERY_WORKER_POOL = "threads"
@@ -248,7 +247,7 @@ QUORATE: dict[str, Any] = {
     # The number of requests per second that one party may send to one relay room.
     "ROOM_CALL_RATE": 50,
     # The URLs of RPC providers for EVM chains, by chain id. The JSON-RPC endpoint uses them to read from the
-    # chain and to broadcast transactions (`rpc.chain`).
+    # chain and to broadcast transactions (`quorate.rpc.provider`).
     "ETHEREUM_NODES": {},
     # The bearer token for POST /relay/v1/rooms. If it is empty, only the coordinator itself creates rooms.
     "RELAY_TOKEN": "",
@@ -271,9 +270,9 @@ LOGGING: dict[str, Any] = {
     "disable_existing_loggers": False,
     "formatters": {
         "line": {"format": "%(asctime)s %(levelname)s %(name)s %(message)s"},
-        "json": {"()": "config.json_log.JsonFormatter"},
+        "json": {"()": "config.json_logging.JsonFormatter"},
     },
-    "filters": {"refusals": {"()": "config.json_log.RefusalsInOneLine"}},
+    "filters": {"refusals": {"()": "config.json_logging.RefusalsInOneLine"}},
     "handlers": {
         "stderr": {
             "class": "logging.StreamHandler",

@@ -11,7 +11,7 @@ from pathlib import Path
 import product
 from config.database import sqlite
 from config.environment import chains
-from config.secrets import secret_file
+from config.secret_files import secret_file
 from config.settings.base import *  # noqa: F403
 from config.settings.base import QUORATE
 

@@ -26,7 +26,6 @@ Each variable NAME may instead come from the file that NAME_FILE points to.
 import re
 from urllib.parse import urlsplit
 
-from config.addresses import host, is_ip, origin, redis_url
 from config.database import postgres
 from config.environment import (
     BadSetting,
@@ -45,7 +44,8 @@ from config.environment import (
 )
 from config.settings.base import *  # noqa: F403
 from config.settings.base import LOGGING, QUORATE, REDIS_TRANSPORT_OPTIONS, log_format
-from wire.software import version_of
+from config.url_parsing import host, is_ip, origin, redis_url
+from wire.software_version import version_of
 
 _MIN_SECRET_KEY = 50
 _SMTPS_PORT = 465

@@ -15,11 +15,11 @@ import os
 from pathlib import Path
 
 import product
-from config.addresses import host, redis_url
 from config.database import postgres, sqlite
 from config.environment import text, token, words
-from config.secrets import secret_file
+from config.secret_files import secret_file
 from config.settings.base import LOGGING, MAX_BODY_BYTES, QUORATE
+from config.url_parsing import host, redis_url
 
 __all__ = ["LOGGING", "MAX_BODY_BYTES"]
 
@@ -33,9 +33,9 @@ ALLOWED_HOSTS = [
     word if word == "*" or word.startswith(".") else host("ALLOWED_HOSTS", word)
     for word in words("ALLOWED_HOSTS") or ("127.0.0.1", "localhost", "[::1]")
 ]
-INSTALLED_APPS = ["relay"]
+INSTALLED_APPS = ["quorate.relay"]
 MIDDLEWARE = ["django.middleware.security.SecurityMiddleware"]
-ROOT_URLCONF = "relay.urls"
+ROOT_URLCONF = "quorate.relay.urls"
 USE_TZ = True
 TIME_ZONE = "UTC"
 DATA_UPLOAD_MAX_MEMORY_SIZE = MAX_BODY_BYTES

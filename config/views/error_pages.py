@@ -5,10 +5,10 @@ from collections.abc import Callable
 from django.http import HttpRequest
 from django.http.response import HttpResponseBase
 
-from config.layers.asgi_types import WALLETS_PREFIX
+from config.middleware.asgi_types import WALLETS_PREFIX
+from quorate.waas.api.errors import error_response
+from quorate.waas.errors import WalletError, not_found
 from vaults.api import errors
-from waas.api.errors import error_response
-from waas.errors import WalletError, not_found
 
 Page = Callable[..., HttpResponseBase]
 

@@ -16,20 +16,20 @@ from django.core.handlers.asgi import ASGIRequest
 from django.http import StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
-from config.layers.response_signing import key_known_to
-from runtime import stopping, wakeups
-from runtime.threads import in_thread
-from vaults.api import authentication, denials, rate_limit
+from config.middleware.response_signing import key_known_to
+from quorate.runtime import pubsub, shutdown
+from quorate.runtime.thread_pool import in_thread
+from quorate.webhooks import event_feed
+from quorate.webhooks.models import OutboxEvent
+from quorate.webhooks.representation import event_fields
+from vaults.api import authentication, denial_audit, rate_limit
 from vaults.api.async_view import AsyncView
 from vaults.api.operations import Operation, Parameter
 from vaults.api.signatures import sign_answer
-from vaults.api.stream_slots import RETRY_S, StreamSlot
+from vaults.api.stream_limit import RETRY_S, StreamSlot
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import ApiKey
 from vaults.scopes import allowed
-from webhooks import feed
-from webhooks.models import OutboxEvent
-from webhooks.representation import event_fields
 
 LAST_EVENT_HEADER = "Last-Event-ID"
 _SCOPE = "webhook.read"
@@ -91,11 +91,11 @@ class Reader:
         try:
             self._check_scope(self.api_key)
         except ServiceError as error:
-            denials.record(self.api_key, request, error)
+            denial_audit.record(self.api_key, request, error)
             raise
         self.organisation_id = str(self.api_key.organisation_id)
         self._types = _types(",".join(request.GET.getlist("types")))
-        self._horizon = feed.Horizon()
+        self._horizon = event_feed.Horizon()
         final = self._horizon.advance()
         last = _last_event_id(request)
         # This is true while events for this client wait for earlier transactions that are still running.
@@ -107,7 +107,7 @@ class Reader:
 
         The key is checked whenever there are events. With `check`, it is also checked when there are none.
         """
-        batch = feed.read(
+        batch = event_feed.read(
             organisation_id=self.organisation_id,
             after=self._position,
             until=self._horizon.advance(),
@@ -124,7 +124,8 @@ class Reader:
     def keys(self) -> list[str]:
         """Return the wake-up keys of the event types that this client reads."""
         return [
-            wakeups.events_key(self.organisation_id, event_type) for event_type in feed.named(self._types)
+            pubsub.events_key(self.organisation_id, event_type)
+            for event_type in event_feed.named(self._types)
         ]
 
     @property
@@ -160,11 +161,11 @@ async def _stream(reader: Reader, slot: StreamSlot) -> AsyncIterator[str]:
     try:
         # Subscribe before reading the outbox, so that no wake-up is lost in between.
         async with (
-            wakeups.subscribe(*reader.keys) as matching_events,
-            wakeups.subscribe(wakeups.events_key(reader.organisation_id)) as all_events,
+            pubsub.subscribe(*reader.keys) as matching_events,
+            pubsub.subscribe(pubsub.events_key(reader.organisation_id)) as all_events,
         ):
             yield f"retry: {RETRY_S * 1000}\n\n"
-            while clock() < end and not stopping.told():
+            while clock() < end and not shutdown.told():
                 heartbeat_due = clock() >= heartbeat
                 events = await in_thread(lambda check=heartbeat_due: reader.read(check=check))  # type: ignore[misc]
                 if events is None:
@@ -212,6 +213,6 @@ def _last_event_id(request: ASGIRequest) -> int | None:
     if not (text.isascii() and text.isdecimal() and len(text) <= 19 and int(text) <= _MAX_SEQUENCE):
         raise invalid(LAST_EVENT_HEADER, "must be the number of an event")
     # This id is from another coordinator, or from before a restore. The client would wait for ever.
-    if int(text) > feed.newest_sequence():
+    if int(text) > event_feed.newest_sequence():
         raise invalid(LAST_EVENT_HEADER, "is the number of no event yet")
     return int(text)

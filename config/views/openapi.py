@@ -15,17 +15,17 @@ from django.http import HttpResponse
 from django.urls import URLPattern, URLResolver, get_resolver
 
 import product
+import quorate.webhooks.api.schemas
 import tss.api.schemas
 import vaults.api.schemas
-import webhooks.api.schemas
-from runtime import patience
+from quorate.runtime import prefer_wait
 from vaults.api import etags
 from vaults.api.async_view import AsyncView
 from vaults.api.authentication import KEY_HEADER, NONCE_HEADER, SIGNATURE_HEADER
 from vaults.api.base import STATUS
 from vaults.api.errors import Answer
+from vaults.api.idempotency import IDEMPOTENCY_HEADER
 from vaults.api.operations import TEXT, Operation, Parameter, Schema, ref
-from vaults.api.replay import IDEMPOTENCY_HEADER
 from vaults.errors import STATUS as ERROR_STATUS
 from vaults.errors import ErrorCode
 from vaults.responses import Error
@@ -86,7 +86,7 @@ def document() -> dict[str, Any]:
                 **components,
                 **vaults.api.schemas.REQUEST_BODIES,
                 **tss.api.schemas.REQUEST_BODIES,
-                **webhooks.api.schemas.REQUEST_BODIES,
+                **quorate.webhooks.api.schemas.REQUEST_BODIES,
             },
             "responses": {
                 str(status): _error_response(status, codes) for status, codes in _error_codes().items()
@@ -159,7 +159,7 @@ def _operation(path: str, method: str, view: Any, response_schemas: dict[Any, Sc
         parameters.append(_header("Last-Event-ID", "The sequence number of the last event received"))
     if operation.waits_until:
         parameters.append(
-            _header(patience.HEADER, f"`wait=20`: wait up to 20 s, until {operation.waits_until}")
+            _header(prefer_wait.HEADER, f"`wait=20`: wait up to 20 s, until {operation.waits_until}")
         )
     if method in ("POST", "PUT"):
         parameters.append(

@@ -11,8 +11,8 @@ from django.conf import settings
 from django.db import DatabaseError, connection, transaction
 from django.db.migrations.executor import MigrationExecutor
 
-from audit import services as audit
-from runtime import clock, signs
+from quorate.audit import services as audit
+from quorate.runtime import db_clock, heartbeats
 from tss import jobs
 
 logger = logging.getLogger(__name__)
@@ -72,7 +72,7 @@ def _look() -> Readiness:
 
     def read_jobs() -> bool:
         nonlocal age, clock_offset_s
-        age, (_, clock_offset_s) = jobs.oldest_due_s(), clock.look()
+        age, (_, clock_offset_s) = jobs.oldest_due_s(), db_clock.look()
         return True
 
     for name, probe in {"migrations": _migrations, "audit": _audit, "jobs": read_jobs}.items():
@@ -80,11 +80,11 @@ def _look() -> Readiness:
         checks[name] = _outcome(name, _soon(probe)) if checks["database"] == "ok" else "failed"
     if age is not None and age > settings.QUORATE["LATE_JOB_S"]:
         checks["jobs"] = "late"
-    checks["clock"] = "off" if abs(clock_offset_s) > clock.TOLERATED_S else "ok"
+    checks["clock"] = "off" if abs(clock_offset_s) > db_clock.TOLERATED_S else "ok"
     ages: dict[str, float | None] = {}
 
     def read_heartbeats() -> bool:
-        ages.update(signs.ages())
+        ages.update(heartbeats.ages())
         return True
 
     redis_status = _outcome("redis", read_heartbeats)
@@ -92,9 +92,10 @@ def _look() -> Readiness:
         checks["redis"] = redis_status
     if ages:
         checks |= {
-            component: "ok" if is_alive else "missing" for component, is_alive in signs.alive(ages).items()
+            component: "ok" if is_alive else "missing"
+            for component, is_alive in heartbeats.alive(ages).items()
         }
-    return Readiness(checks, age, ages.get(signs.SWEEP))
+    return Readiness(checks, age, ages.get(heartbeats.SWEEP))
 
 
 def _outcome(name: str, probe: Callable[[], bool]) -> str:

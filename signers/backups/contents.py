@@ -12,16 +12,16 @@ from typing import Any
 from mpc.certificate import Certificate
 from mpc.errors import MPCError
 from mpc.keyshare import KeyShare
-from signers.backups.file import BackupSet, Label
+from signers.backups.file_format import BackupSet, Label
 from signers.errors import NodeError
-from signers.local.keys import LocalKey
-from signers.local.party import SECRET_SIZE as PARTY_SIZE
+from signers.rooms.key_store import LocalKey
+from signers.rooms.party import SECRET_SIZE as PARTY_SIZE
 from signers.store.anchors import AnchorRecord
 from signers.store.identity import SECRET_SIZE, Identity
 from signers.store.pins import Pin
-from wire.canonical import Json
+from wire.canonical_json import Json
 from wire.fields import Fields, WireError
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 
 # The maximum length of text written by an operator, and of lists.
 _TEXT, _MANY = 1 << 16, 1 << 16
@@ -32,7 +32,7 @@ _ROOT_DIGITS = 32
 class SavedShare:
     """A key share in a backup, with the certificate of its share set.
 
-    `key` and `party` are set only for a key that belongs to no vault (see `signers.local`). `key` is its
+    `key` and `party` are set only for a key that belongs to no vault (see `signers.rooms`). `key` is its
     metadata, and `party` holds the 64 bytes of the party's private keys.
     """
 

@@ -5,12 +5,12 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from pathlib import Path
 
-from signers.backups import file, nodes, tables
-from signers.backups.file import BackupFile
+from signers.backups import backup_restore, file_format, tables
+from signers.backups.file_format import BackupFile
 from signers.errors import NodeError
-from signers.store.sealing import Secret
+from signers.store.encryption import Secret
 from signers.store.store import clock
-from signers.vault.node import Node
+from signers.workflow.node import Node
 
 _DAY_MS = 24 * 3600 * 1000
 # The clock may have been set back slightly since the last backup.
@@ -47,8 +47,8 @@ def keep(node: Node, folder: Path, secret: Secret, days: int) -> Kept:
     if newest is None or created:
         now = datetime.fromtimestamp(clock() / 1000, UTC)
         path = folder / f"{_prefix(node)}{now:%Y%m%dT%H%M%SZ}{_SUFFIX}"
-        nodes.make(node, path, secret)
-        newest = path, file.read(path)
+        backup_restore.make(node, path, secret)
+        newest = path, file_format.read(path)
         backups.append(newest)
     limit = clock() - days * _DAY_MS
     expired = [path for (path, _), (_, successor) in pairwise(backups) if successor.label.made_at < limit]
@@ -69,7 +69,7 @@ def _own(node: Node, folder: Path) -> tuple[list[tuple[Path, BackupFile]], list[
     backups, unreadable = [], []
     for path in folder.glob(f"{_prefix(node)}*{_SUFFIX}"):
         try:
-            backup = file.read(path)
+            backup = file_format.read(path)
         except NodeError as error:
             unreadable.append(error.message)
             continue
@@ -84,10 +84,10 @@ def _own(node: Node, folder: Path) -> tuple[list[tuple[Path, BackupFile]], list[
 
 def _is_good(node: Node, backup: BackupFile, secret: Secret) -> bool:
     """Return whether `backup` would restore the node with all its current shares and restrictions."""
-    if set(backup.label.sets) != nodes.described(node):
+    if set(backup.label.sets) != backup_restore.described(node):
         return False
     try:
-        contents = nodes.check(backup, secret)
+        contents = backup_restore.check(backup, secret)
     except NodeError:
         return False
     return tables.restrictions(contents.tables) == tables.restrictions(tables.read(node.store.database))

@@ -3,7 +3,7 @@
 from signers.errors import NodeError
 from signers.store.database import Database
 from signers.store.rows import insert
-from wire.canonical import Json
+from wire.canonical_json import Json
 
 # These tables hold revoked holders, retired sets, exported keys, the newest cards and the passkey counters
 # (R6, R7, R9, R19, R28); each wallet's owner and active share set (R32); and the users and policies of the

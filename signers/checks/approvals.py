@@ -1,21 +1,21 @@
 """The approvals that count for a request, given the rejections and withdrawals in this node's store (R13).
 
-`signers/checks/votes.py` verifies single signatures and counts quorums without the store.
+`signers/checks/vote_counting.py` verifies single signatures and counts quorums without the store.
 """
 
 from collections.abc import Iterable, Mapping
 
-from signers.checks import votes
+from signers.checks import vote_counting
 from signers.checks.checked_request import CheckedRequest
-from signers.coordinator.answers import Documents
+from signers.coordinator.responses import Documents
 from signers.errors import Refusal
 from signers.store.requests import PEER
 from signers.store.store import Store
 from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
-from wire.assertion import PasskeyError
-from wire.ballot import complete, holder_cards, verify_passkey
-from wire.identity import HolderCard
-from wire.passkey import PasskeyApproval
+from wire.holder_card import HolderCard
+from wire.passkey_approval import PasskeyApproval
+from wire.vote_checks import complete, holder_cards, verify_passkey
+from wire.webauthn_assertion import PasskeyError
 
 
 def verify_approvers(
@@ -30,15 +30,15 @@ def verify_approvers(
     # R13: a node takes part only if its own operator or rule approved, whatever the coordinator presents.
     if not checked.voter or own is None:
         raise Refusal("not_approved_here", "neither the operator nor a rule of this node has approved")
-    presented = votes.parse_decisions(documents.decisions)
+    presented = vote_counting.parse_decisions(documents.decisions)
     cards = holder_cards(checked.manifest, checked.source_manifest)
     record_vetoes(store, own_id, cards, digest, presented.by_node, presented.by_passkey)
     # This node's own approval is verified too, because a service signer's database may be a shared server.
     for decision in dict.fromkeys((own, *presented.by_node)):
-        votes.check_approval(decision, intent, digest, cards)
+        vote_counting.check_approval(decision, intent, digest, cards)
     for vote in presented.by_passkey:
         newest_card = store.card() if vote.node_id == own_id else store.cards.newest(vote.node_id)
-        votes.check_passkey_vote(vote, intent, digest, cards, newest_card)
+        vote_counting.check_passkey_vote(vote, intent, digest, cards, newest_card)
     by_node = {own_id} | {each.node_id for each in presented.by_node if each.decision == APPROVE}
     by_passkey = {each.node_id for each in presented.by_passkey if each.decision == APPROVE}
     # R13: an approval that was once withdrawn never counts again.

@@ -3,11 +3,11 @@
 from dataclasses import dataclass
 
 from mpc.certificate import Certificate
-from signers.checks.policy import Rule
+from signers.checks.local_policy import Rule
 from signers.store.pending_changes import PendingChange
 from wire.intent import Intent
 from wire.manifest import Manifest
-from wire.policy import VaultPolicy
+from wire.vault_policy import VaultPolicy
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,6 @@
 """The `delay` of a local rule, which gives holders time to object before this node approves (R17)."""
 
-from signers.checks.policy import Rule
+from signers.checks.local_policy import Rule
 from signers.errors import Refusal, utc
 from signers.store.store import Store
 from wire.intent import POLICY_CHANGE, Intent

@@ -7,15 +7,15 @@ not use the old Main group's share until the coordinator shows the RoleChange th
 
 from collections.abc import Iterable
 
-from signers.checks.chain import Proofs
-from signers.checks.decrees import past_main_changes
+from signers.checks.certificate_chain import Proofs
+from signers.checks.governance_changes import past_main_changes
 from signers.checks.roster import Peers
-from signers.coordinator.answers import DecreeDocuments
+from signers.coordinator.responses import DecreeDocuments
 from signers.errors import Refusal
 from signers.store.anchors import Anchors
 from signers.store.store import Store
-from wire.anchor import Anchor
 from wire.intent import CONVERTED, RECOVERY, RETIRED, ROLE_CHANGE, GroupReference, Intent
+from wire.trust_anchor import Anchor
 
 
 def record_from_history(store: Store) -> None:

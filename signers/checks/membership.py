@@ -3,16 +3,16 @@
 from collections.abc import Collection
 
 from signers.checks import roster
-from signers.checks.introduced import need_no_pin
-from signers.checks.policy import Policy
+from signers.checks.introduced_nodes import need_no_pin
+from signers.checks.local_policy import Policy
 from signers.checks.roster import Peers
 from signers.errors import Refusal
 from signers.store.anchors import holders_of
-from signers.store.sealing import DataKey
+from signers.store.encryption import DataKey
 from signers.store.store import Store
 from wire.intent import ERASE, KEY_GEN_FROM_KEY_GROUP, RECOVERY, RESHARE, ROLE_CHANGE, Intent
 from wire.manifest import Manifest
-from wire.policy import VaultPolicy
+from wire.vault_policy import VaultPolicy
 
 
 def check_is_affected(

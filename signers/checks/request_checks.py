@@ -14,46 +14,46 @@ from mpc.session import SessionContext
 from mpc.signing import EARLY, SIGN_ECDSA, SIGN_ECDSA_1, SigningContext
 from signers.checks import (
     approvals,
-    chain,
-    change,
+    certificate_chain,
     delay,
-    erase,
+    erase_checks,
     former_main,
     membership,
-    pending,
+    pending_restrictions,
     quarantine,
     requesters,
     roster,
     source_and_target,
-    votes,
+    type_rules,
+    vote_counting,
 )
-from signers.checks import intent as intents
-from signers.checks.chain import Proofs
+from signers.checks import intent_checks as intents
+from signers.checks.certificate_chain import Proofs
 from signers.checks.checked_request import CheckedRequest
-from signers.checks.context import weakens_protection
-from signers.checks.frozen import check_not_frozen
-from signers.checks.limits import NOT_NOW, Wanted, refusal
-from signers.checks.policy import ASK, AUTO, BY_PASSKEY, ON_NODE, ON_NODE_ONLY, Policy
-from signers.coordinator.answers import DecreeDocuments, Documents, ShownErasure, Start
+from signers.checks.description_context import weakens_protection
+from signers.checks.freeze_checks import check_not_frozen
+from signers.checks.local_policy import ASK, AUTO, BY_PASSKEY, ON_NODE, ON_NODE_ONLY, Policy
+from signers.checks.spending_limits import NOT_NOW, Wanted, refusal
+from signers.coordinator.responses import DecreeDocuments, Documents, ShownErasure, Start
 from signers.errors import Refusal, contained
-from signers.store.kept import Kept
+from signers.store.cache import Kept
+from signers.store.encryption import DataKey
 from signers.store.requests import CODE, RULE, SUCCEEDED, RequestRecord
 from signers.store.requests import PASSKEY as PASSKEY_VOTE
-from signers.store.sealing import DataKey
 from signers.store.store import Store
-from wire.anchor import Anchor
 from wire.approval import Approval
-from wire.ballot import holder_cards
-from wire.electorate import voters
-from wire.electorate import votes as votes_of
+from wire.ceremony_context import MAX_ATTEMPTS, session_context, signing_context
+from wire.conflict_keys import slots
 from wire.fields import WireError
-from wire.identity import BOTH, PASSKEY, HolderCard
+from wire.holder_card import BOTH, PASSKEY, HolderCard
 from wire.intent import Intent
 from wire.manifest import Manifest
-from wire.passkey import PasskeyApproval
-from wire.policy import VaultPolicy
-from wire.session import MAX_ATTEMPTS, session_context, signing_context
-from wire.slots import slots
+from wire.passkey_approval import PasskeyApproval
+from wire.required_approvals import voters
+from wire.required_approvals import votes as votes_of
+from wire.trust_anchor import Anchor
+from wire.vault_policy import VaultPolicy
+from wire.vote_checks import holder_cards
 
 NOT_AUTOMATIC = "not_automatic"
 # The coordinator has reported that the request is closed and cannot be retried.
@@ -113,9 +113,9 @@ class Checks:
         if not groups.voter:
             return checked(None, groups.source, voter=False)
         rule_input = self._rule_input(intent, groups.policy)
-        changes = pending.changes_for(self._store, intent)
+        changes = pending_restrictions.changes_for(self._store, intent)
         rule = policy.rule_for(rule_input)
-        rules = [rule, *pending.rules_after(changes, policy, rule_input)]
+        rules = [rule, *pending_restrictions.rules_after(changes, policy, rule_input)]
         for each in rules:
             delay.check_delay_is_over(self._store, intent, each)
         action = max((each.action for each in rules), key=_BY_STRICTNESS.index)
@@ -163,7 +163,7 @@ class Checks:
             if documents.source_manifest:
                 raise Refusal("unexpected_document", f"a {intent.type} has no source group")
             source_and_target.check_no_key_yet(store, self._data_key, intent)
-            change.check_first(intent, manifest)
+            type_rules.check_first(intent, manifest)
             source_and_target.check_importer_has_keys(store, self._own_id, intent)
             source_manifest = certificate = None
         else:
@@ -171,7 +171,7 @@ class Checks:
             certificate = source_and_target.verify_share_sets(
                 store, peers, intent, intent.source, documents, manifest, source_manifest
             )
-            change.check_eligible(intent, source_manifest, vault_policy.required_approvals)
+            type_rules.check_eligible(intent, source_manifest, vault_policy.required_approvals)
             check_not_frozen(store, intent)
         if intent.export is not None:
             peers.check_recipient(intent.export, intent.vault_id)
@@ -236,9 +236,9 @@ class Checks:
             raise Refusal("no_ceremony", f"a {intent.type} runs no protocol")
         self._check_approval_still_fits_rule(checked, policy)
         approved = approvals.verify_approvers(self._store, self._own_id, checked, start.documents)
-        votes.check_votes(intent, checked.manifest, checked.policy, approved)
-        pending.check_votes_after(checked.pending, intent, checked.manifest, approved)
-        votes.check_dealers(intent, start.dealers, approved)
+        vote_counting.check_votes(intent, checked.manifest, checked.policy, approved)
+        pending_restrictions.check_votes_after(checked.pending, intent, checked.manifest, approved)
+        vote_counting.check_dealers(intent, start.dealers, approved)
         quarantine.check_may_start(self._store, self._own_id, intent, start.dealers)
         # R20: attempt numbers only increase, up to five. In a Sign, attempt `EARLY` replaces attempt 1.
         if not (EARLY if intent.sign else 1) <= attempt <= MAX_ATTEMPTS:
@@ -328,7 +328,7 @@ class Checks:
         group_id = (intent.source or intent.target).group_id
         if anchors.is_out_of_use(intent.vault_id, group_id):
             raise Refusal("source_retired", f"group {group_id} was retired during the signature")
-        if not set(pending.changes_for(self._store, intent)) <= set(checked.pending):
+        if not set(pending_restrictions.changes_for(self._store, intent)) <= set(checked.pending):
             raise Refusal("pending_change", "this node has approved a governance change during the signature")
 
     def count(self, checked: CheckedRequest) -> None:
@@ -356,7 +356,7 @@ class Checks:
         intent = intents.parse_intent(documents.intent)
         intents.check_software(intent)
         intents.check_protocol(intent)
-        erase.check_proof(intent, shown.proof, store.now())
+        erase_checks.check_proof(intent, shown.proof, store.now())
         assert intent.source is not None  # noqa: S101 - an Erase without a source does not parse
         manifest = peers.manifest(documents.manifest, intent, intent.target)
         main = peers.manifest(documents.source_manifest, intent, intent.source)
@@ -364,13 +364,13 @@ class Checks:
         certificate = source_and_target.verify_share_sets(
             store, peers, intent, intent.source, documents, manifest, main
         )
-        change.check_eligible(intent, main, policy.required_approvals)
+        type_rules.check_eligible(intent, main, policy.required_approvals)
         check_not_frozen(store, intent)
-        presented, digest = votes.readable_decisions(documents.decisions), intent.digest()
-        approved = votes.approvals(presented, intent, digest, holder_cards(manifest, main))
+        presented, digest = vote_counting.readable_decisions(documents.decisions), intent.digest()
+        approved = vote_counting.approvals(presented, intent, digest, holder_cards(manifest, main))
         withdrawn = approvals.find_objectors(store, digest)
         revoked = store.anchors.revoked(intent.vault_id)
-        votes.check_votes(intent, manifest, policy, approved - withdrawn - revoked)
+        vote_counting.check_votes(intent, manifest, policy, approved - withdrawn - revoked)
         return CheckedRequest(intent, manifest, main, policy, None, certificate, voter=False)
 
     def apply_changes(self, vault_id: str, proofs: Proofs, changes: Iterable[DecreeDocuments]) -> None:
@@ -381,7 +381,7 @@ class Checks:
 
     def anchor(self, intent: Intent) -> Anchor:
         """Return the trust anchor of the request's vault. Raises Refusal if it is missing or differs."""
-        return chain.known_anchor(self._store.anchors, intent, self._data_key).anchor
+        return certificate_chain.known_anchor(self._store.anchors, intent, self._data_key).anchor
 
     @property
     def _peers(self) -> roster.Peers:

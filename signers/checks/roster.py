@@ -5,16 +5,16 @@ from dataclasses import dataclass
 
 from signers.errors import Refusal
 from signers.store.cards import SeenCards
+from signers.store.encryption import DataKey
 from signers.store.identity import Fingerprint
 from signers.store.pins import Pin, Pins
-from signers.store.sealing import DataKey
-from wire.canonical import CanonicalError, Json, parse_canonical
+from wire.canonical_json import CanonicalError, Json, parse_canonical
 from wire.fields import WireError
-from wire.identity import HolderCard, identity_hash
+from wire.holder_card import HolderCard, identity_hash
 from wire.intent import GroupReference, Intent
+from wire.key_import_export import Recipient
 from wire.manifest import Manifest
-from wire.policy import VaultPolicy
-from wire.transfer import Recipient
+from wire.vault_policy import VaultPolicy
 
 UNPINNED = "unpinned_node"
 

@@ -4,21 +4,21 @@ from collections.abc import Iterable
 from functools import partial
 
 from mpc.certificate import Certificate
-from signers.checks import chain, change, erase, former_main
+from signers.checks import certificate_chain, erase_checks, former_main, type_rules
 from signers.checks.approvals import stored_decisions
-from signers.checks.chain import Proofs
-from signers.checks.decrees import apply_decrees
+from signers.checks.certificate_chain import Proofs
+from signers.checks.governance_changes import apply_decrees
 from signers.checks.roster import Peers
-from signers.coordinator.answers import DecreeDocuments, Documents
+from signers.coordinator.responses import DecreeDocuments, Documents
 from signers.errors import Refusal
 from signers.store.anchors import Anchors, NewestSet
-from signers.store.private_keys import import_name
-from signers.store.sealing import DataKey
+from signers.store.encryption import DataKey
 from signers.store.shares import ACTIVATED, FINAL
 from signers.store.store import Store
-from wire.anchor import Anchor
+from signers.store.waiting_keys import import_name
 from wire.intent import ERASE, GroupReference, Intent, RetiredSets
 from wire.manifest import Manifest
+from wire.trust_anchor import Anchor
 
 
 def check_no_key_yet(store: Store, data_key: DataKey, intent: Intent) -> None:
@@ -59,30 +59,32 @@ def verify_share_sets(
     target. Governance changes and certificates that are verified on the way are stored. Raises Refusal.
     """
     anchors, vault_id, data_key = store.anchors, intent.vault_id, peers.data_key
-    record = chain.known_anchor(anchors, intent, data_key)
-    offered = chain.read_certificates(documents.certificates)
+    record = certificate_chain.known_anchor(anchors, intent, data_key)
+    offered = certificate_chain.read_certificates(documents.certificates)
     proofs = Proofs(anchors, data_key, record.anchor, offered)
     apply_new_changes(store, peers, vault_id, proofs, documents.decrees)
     # The governance changes may have updated the anchor.
-    anchor = chain.known_anchor(anchors, intent, data_key).anchor
+    anchor = certificate_chain.known_anchor(anchors, intent, data_key).anchor
     check_policy_is_current(intent, anchor)
     certificate = proofs.certified(source.certificate_hash, "source_not_certified")
-    chain.check_source(source, source_manifest, certificate)
+    certificate_chain.check_source(source, source_manifest, certificate)
     anchors.trust(certificate, vault_id, data_key, group_id=source.group_id)
     target, held = intent.target, None
     if target.certificate_hash:
         held = proofs.certified(target.certificate_hash, "target_not_certified")
         if anchors.group_of(target.certificate_hash) not in ("", target.group_id):
             raise Refusal("target_mismatch", "the target's set is another group's")
-    chain.check_newest(anchors, vault_id, source, source.epoch, "source")
+    certificate_chain.check_newest(anchors, vault_id, source, source.epoch, "source")
     if peers.own.node_id in source_manifest.node_ids:
         former_main.check_kept(anchors, peers, proofs, anchor, source, documents.decrees)
     held_epoch = held.statement.context.epoch if held else 0
-    chain.check_newest(anchors, vault_id, target, held_epoch, "target", retired_too=intent.type == ERASE)
-    change.check_change(intent, source, held, anchor, manifest)
+    certificate_chain.check_newest(
+        anchors, vault_id, target, held_epoch, "target", retired_too=intent.type == ERASE
+    )
+    type_rules.check_change(intent, source, held, anchor, manifest)
     if intent.type == ERASE:
-        erase.check_not_promoted(store, intent, anchor)
-        erase.check_remaining_recovery(store, intent, proofs)
+        erase_checks.check_not_promoted(store, intent, anchor)
+        erase_checks.check_remaining_recovery(store, intent, proofs)
     for retired in intent.retires:
         _check_retired_is_newest(anchors, retired, proofs)
     return certificate
@@ -93,7 +95,7 @@ def apply_new_changes(
 ) -> None:
     """Verify and apply the governance changes that are new to this node. Raises Refusal."""
     save_to_history = partial(store.history.keep, proved=True)
-    usable = (documents for documents in changes if not erase.promotes_erased_group(store, documents))
+    usable = (documents for documents in changes if not erase_checks.promotes_erased_group(store, documents))
     load_decisions = partial(stored_decisions, store)
     apply_decrees(store.anchors, load_decisions, peers, proofs, vault_id, usable, save_to_history)
 

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Annotated, Any, ClassVar, Self, TypeVar
 
 from signers.errors import NodeError
-from signers.files import read_file, text_of
+from signers.input_files import read_file, text_of
 from wire import record
 from wire.fields import Fields, WireError
 from wire.record import Form, Record
-from wire.typed import TypedError, read_id
+from wire.user_input import TypedError, read_id
 
 MAX_FILE_BYTES = 1 << 16
 

@@ -5,12 +5,12 @@ from base64 import b64encode
 
 import click
 
+from chains.address_types import COSMOS_PREFIX, KINDS
 from signers.cli.arguments import vault_argument
 from signers.cli.context import Context, pass_context
 from signers.errors import NodeError, utc
 from signers.store.store import Store
 from wire.address_list import DEFAULT_COUNT, MAX_COUNT, Wanted, address_list
-from wire.address_types import COSMOS_PREFIX, KINDS
 from wire.fields import WireError
 
 

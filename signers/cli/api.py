@@ -6,15 +6,15 @@ from typing import BinaryIO
 
 import click
 
-from signers.api.server import serve
-from signers.api.service import VertexService
-from signers.api.settings import API_FILE, load_settings
-from signers.api.users import VertexUserStore
 from signers.cli.context import Context, pass_context
 from signers.coordinator.transport import check_url
 from signers.errors import NodeError
-from signers.files import read_file, text_of
+from signers.input_files import read_file, text_of
 from signers.store.database import open_database
+from signers.vertex_api.server import serve
+from signers.vertex_api.service import VertexService
+from signers.vertex_api.settings import API_FILE, load_settings
+from signers.vertex_api.users import VertexUserStore
 
 
 @click.group()

@@ -4,8 +4,8 @@ import click
 
 from mpc.errors import InvalidParameters
 from mpc.xpub import parse_path
-from signers.private_keys import ED25519_HEX
-from wire.typed import TypedError, read_id
+from signers.private_key_formats import ED25519_HEX
+from wire.user_input import TypedError, read_id
 
 
 def an_id(ctx: click.Context, param: click.Parameter, value: str | None) -> str | None:

@@ -5,15 +5,15 @@ from pathlib import Path
 
 import click
 
-from signers.backups import file, nodes, rotation
-from signers.backups.file import Label
+from signers.backups import backup_restore, file_format, rotation
+from signers.backups.file_format import Label
 from signers.cli.context import Context, ask_password, pass_context
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, utc
-from signers.store import sealing
+from signers.store import encryption
+from signers.store.encryption import Secret
 from signers.store.identity import Fingerprint
-from signers.store.sealing import Secret
-from signers.vault.node import Node
+from signers.workflow.node import Node
 
 _FILE = click.argument("path", metavar="FILE", type=click.Path(path_type=Path, dir_okay=False))
 _PASSWORD = click.option(
@@ -41,7 +41,7 @@ def make(context: Context, path: Path, backup_password_file: Path | None) -> Non
     The file is then read back and decrypted to verify it.
     """
     with context.node() as node:
-        label = nodes.make(node, path, _secret(backup_password_file, new=True))
+        label = backup_restore.make(node, path, _secret(backup_password_file, new=True))
         _tell(node)
     click.echo(f"wrote {path.name}; it opens with its password")
     _print_label(label)
@@ -56,8 +56,8 @@ def verify(context: Context, path: Path, backup_password_file: Path | None) -> N
 
     Checks the password, and each share against its certificate. No secret is revealed.
     """
-    backup_file = file.read(path)
-    nodes.check(backup_file, _secret(backup_password_file))
+    backup_file = file_format.read(path)
+    backup_restore.check(backup_file, _secret(backup_password_file))
     click.echo(f"{path.name} is good")
     _print_label(backup_file.label)
 
@@ -72,9 +72,9 @@ def drill(context: Context, path: Path, backup_password_file: Path | None) -> No
     Restores a copy in a temporary folder, compares its keys with this node's, deletes the copy and records
     the date.
     """
-    backup_file = file.read(path)
+    backup_file = file_format.read(path)
     with context.node() as node:
-        nodes.drill(node, backup_file, _secret(backup_password_file))
+        backup_restore.drill(node, backup_file, _secret(backup_password_file))
         _tell(node)
     click.echo(f"a node started from {path.name} holds the same keys as this one")
     _print_label(backup_file.label)
@@ -116,11 +116,11 @@ def restore(context: Context, path: Path, backup_password_file: Path | None) -> 
 
     The --state folder must be empty. The original node must never run again.
     """
-    backup_file = file.read(path)
+    backup_file = file_format.read(path)
     with context.store(create=True) as store:
-        contents = nodes.check(backup_file, _secret(backup_password_file))
+        contents = backup_restore.check(backup_file, _secret(backup_password_file))
         click.echo("What shall unlock the node from now on:", err=True)
-        nodes.restore(contents, store, context.new_secret(), context.state)
+        backup_restore.restore(contents, store, context.new_secret(), context.state)
         card = store.card()
     click.echo(Fingerprint.of(card.signing_key, card.encryption_key).lines())
     _print_label(backup_file.label)
@@ -132,7 +132,7 @@ def restore(context: Context, path: Path, backup_password_file: Path | None) -> 
 def _secret(path: Path | None, *, new: bool = False) -> Secret:
     """Read the backup's password from the file at `path`, or prompt for it if there is no file."""
     if path is not None:
-        return sealing.read_password_file(path, new=new)
+        return encryption.read_password_file(path, new=new)
     return ask_password("Password of the backup", new=new)
 
 

@@ -7,12 +7,12 @@ import click
 from signers.cli.context import Context, pass_context
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError, plain
-from signers.files import read_json
-from signers.vault.node import Node
-from wire.canonical import CanonicalError
-from wire.credential import Credential
+from signers.input_files import read_json
+from signers.workflow.node import Node
+from wire.canonical_json import CanonicalError
 from wire.fields import WireError
-from wire.identity import METHODS, HolderCard
+from wire.holder_card import METHODS, HolderCard
+from wire.passkey_credential import Credential
 
 
 @click.group()

@@ -15,20 +15,20 @@ from signers.cli import (
     audit,
     backup,
     card,
-    changes,
-    identity,
+    governance_changes,
     join,
+    key_import_export,
+    node_admin,
     notify,
     requests,
     shares,
-    transfers,
     trust,
     unit,
     wallets,
 )
 from signers.cli.context import Commands, Context
+from signers.daemon import forbid_core_dumps
 from signers.errors import NodeError
-from signers.operate import forbid_core_dumps
 
 
 class _Main(Commands):
@@ -129,17 +129,17 @@ def _is_typed(ctx: click.Context, name: str) -> bool:
 
 
 for _module in (
-    identity,
+    node_admin,
     join,
     unit,
     card,
     trust,
     requests,
-    changes,
+    governance_changes,
     notify,
     shares,
     addresses,
-    transfers,
+    key_import_export,
     backup,
     audit,
     wallets,

@@ -13,11 +13,11 @@ import click
 import product
 from signers.coordinator.transport import TransportError
 from signers.errors import NodeError
-from signers.store import key_command, sealing
+from signers.store import encryption, key_command
 from signers.store.database import DATABASE_FILE
-from signers.store.sealing import KEY_FILE, Secret
+from signers.store.encryption import KEY_FILE, Secret
 from signers.store.store import Store
-from signers.vault.node import Node, open_store
+from signers.workflow.node import Node, open_store
 
 
 @dataclass(frozen=True)
@@ -72,7 +72,7 @@ class Context:
     def new_secret(self) -> Secret:
         """Return the secret that will unlock the node from now on. A missing key file is created."""
         if self.key_file is not None:
-            return sealing.make_key_file(self.key_file)
+            return encryption.make_key_file(self.key_file)
         return self._named_secret(new=True) or ask_password("Password", new=True)
 
     def secret(self, store: Store) -> Secret:
@@ -86,14 +86,14 @@ class Context:
                 "key_needed",
                 f"a key file unlocks this node, and {key_file} is none: give --key-file or --key-command",
             )
-        return sealing.read_key_file(key_file)
+        return encryption.read_key_file(key_file)
 
     def _named_secret(self, *, new: bool = False) -> Secret | None:
         if self.key_file is not None:
-            return sealing.read_key_file(self.key_file)
+            return encryption.read_key_file(self.key_file)
         if self.key_command:
             return key_command.read_key(self.key_command)
-        return sealing.read_password_file(self.password_file, new=new) if self.password_file else None
+        return encryption.read_password_file(self.password_file, new=new) if self.password_file else None
 
     @contextmanager
     def store(self, *, create: bool = False) -> Iterator[Store]:
@@ -134,12 +134,12 @@ class Commands(click.Group):
 
 
 def ask_password(prompt: str, *, new: bool = False) -> Secret:
-    """Prompt for a password, twice if it is `new`. Raises NodeError like `sealing.password`."""
+    """Prompt for a password, twice if it is `new`. Raises NodeError like `encryption.password`."""
     try:
         text: str = click.prompt(prompt, hide_input=True, confirmation_prompt=new, err=True)
     except UnicodeDecodeError:
         raise NodeError("bad_password", "this terminal does not write UTF-8: set it to that") from None
-    return sealing.password(text, new=new)
+    return encryption.password(text, new=new)
 
 
 def _fail(error: NodeError) -> NoReturn:

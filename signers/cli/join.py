@@ -8,21 +8,21 @@ from pathlib import Path
 import click
 
 from product import NODE_PAGE_PORT
-from signers.checks import policy
+from signers.checks import local_policy
 from signers.cli.context import Context
 from signers.cli.unit import unit
-from signers.confirm.access_code import persistent_access_code
 from signers.coordinator.transport import TransportError, check_url
 from signers.errors import NodeError, plain
-from signers.store import sealing
+from signers.store import encryption
 from signers.store.identity import Fingerprint
 from signers.store.store import Store
-from signers.vault.node import Node, create_node
-from wire.identity import KINDS, HolderCard
+from signers.web.access_code import persistent_access_code
+from signers.workflow.node import Node, create_node
+from wire.holder_card import KINDS, HolderCard
 
 _CARD_FILE = "card.json"
 _PAGE = f"http://127.0.0.1:{NODE_PAGE_PORT}"
-_EXAMPLE = Path(policy.__file__).with_name("policy.example.toml")
+_EXAMPLE = Path(local_policy.__file__).with_name("policy.example.toml")
 
 
 @click.command()
@@ -46,11 +46,11 @@ def join(ctx: click.Context, url: str, code: str, kind: str, ask_password: bool,
     by_key_file = not (context.names_secret or ask_password)
     creation_context = replace(context, key_file=context.beside(".key")) if by_key_file else context
     name, card, page_code = _enrol(context, creation_context, url, code, kind)
-    rules, card_file = context.state / policy.POLICY_FILE, context.state / _CARD_FILE
+    rules, card_file = context.state / local_policy.POLICY_FILE, context.state / _CARD_FILE
     if not rules.exists():
-        sealing.write_new(rules, _EXAMPLE.read_bytes())
+        encryption.write_new(rules, _EXAMPLE.read_bytes())
     if not card_file.exists():
-        sealing.write_private(card_file, json.dumps(card.to_json(), sort_keys=True))
+        encryption.write_private(card_file, json.dumps(card.to_json(), sort_keys=True))
     # A service signer runs on a server, where nobody would use its web page.
     has_page = kind == "api"
     _print(context, url, name, card, page_code if has_page else "", is_started=start)
@@ -133,7 +133,9 @@ def _print(
     click.echo(f"folder       {context.state}")
     if not context.names_secret and (key_file := context.beside(".key")).exists():
         click.echo(f"key file     {key_file}: who has both has the node")
-    click.echo(f"rules        {context.state / policy.POLICY_FILE}: you are asked before anything is done")
+    click.echo(
+        f"rules        {context.state / local_policy.POLICY_FILE}: you are asked before anything is done"
+    )
     click.echo(f"card         {context.state / _CARD_FILE}: for whom the site does not give it")
     click.echo()
     click.echo("Next:")

@@ -3,7 +3,7 @@
 import click
 
 from signers.cli.context import Context, pass_context
-from signers.vault import channel
+from signers.workflow import notification_transport
 
 
 @click.command()
@@ -24,7 +24,7 @@ def notify(context: Context, off: bool) -> None:
             click.echo("this node writes to nobody")
             return
         address = click.prompt("Address", hide_input=True, err=True).strip()
-        channel.sender(address)(channel.trial(node.identity.node_id))
+        notification_transport.sender(address)(notification_transport.trial(node.identity.node_id))
         click.echo("a trial message is out")
         if click.confirm("Did it arrive, at you alone?", abort=True):
             node.telling.address = address

@@ -7,14 +7,14 @@ import click
 from product import NODE_PAGE_PORT
 from signers.cli.arguments import vault_argument
 from signers.cli.context import Context, pass_context
-from signers.confirm.access_code import persistent_access_code, revoke_access
 from signers.coordinator.transport import TransportError
+from signers.daemon import Stopped, stopping
 from signers.errors import NodeError, plain
-from signers.operate import Stopped, stopping
 from signers.store.requests import RequestRecord
 from signers.store.store import Store
-from signers.vault import standing
-from signers.vault.node import Node
+from signers.web.access_code import persistent_access_code, revoke_access
+from signers.workflow import request_status
+from signers.workflow.node import Node
 
 
 @click.command()
@@ -27,10 +27,8 @@ def requests(context: Context, show_all: bool) -> None:
     """
     with context.store() as store:
         records = store.requests.all(open_only=not show_all)
-        for record in sorted(records, key=lambda each: not standing.waits(store, each)):
-            line = (
-                f"{record.request_id or '-':<32}  {record.digest[:16]}  {standing.in_a_line(store, record)}"
-            )
+        for record in sorted(records, key=lambda each: not request_status.waits(store, each)):
+            line = f"{record.request_id or '-':<32}  {record.digest[:16]}  {request_status.in_a_line(store, record)}"
             click.echo(plain(line))
 
 
@@ -44,8 +42,8 @@ def show(context: Context, request: str) -> None:
     """
     with context.store() as store:
         record = _find(store, request)
-        click.echo(standing.in_words(store, record))
-        click.echo(plain(f"{'status':<13}{standing.status(store, record)}"))
+        click.echo(request_status.in_words(store, record))
+        click.echo(plain(f"{'status':<13}{request_status.status(store, record)}"))
 
 
 @click.command()
@@ -61,7 +59,7 @@ def approve(context: Context, request: str | None, yes: bool) -> None:
         raise click.UsageError("--yes is for a REQUEST that you name")
     with context.node() as node:
         record = _look_for(node, request) if request else _waiting(node)
-        click.echo(standing.in_words(node.store, record))
+        click.echo(request_status.in_words(node.store, record))
         node.check(record)
         if not yes:
             click.confirm("Approve this?", abort=True)
@@ -149,7 +147,7 @@ def confirm_page(context: Context, port: int, keep: bool, only_code: bool, revok
             _announce(f"http://127.0.0.1:{port}", persistent_access_code(node))
             return
         # Imported here, so that the other commands do not load Jinja2.
-        from signers.confirm.server import serve
+        from signers.web.server import serve
 
         serve(node, port, _announce, persistent=keep)
 
@@ -167,7 +165,9 @@ def _waiting(node: Node) -> RequestRecord:
         with suppress(TransportError):
             node.take_in_requests()
     waiting = [
-        record for record in node.store.requests.all(open_only=True) if standing.waits(node.store, record)
+        record
+        for record in node.store.requests.all(open_only=True)
+        if request_status.waits(node.store, record)
     ]
     if not waiting:
         raise NodeError("nothing_waits", "no request waits for you; `requests --all` shows why others do not")

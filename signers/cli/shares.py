@@ -12,8 +12,8 @@ from mpc.xpub import COBO, ExtendedPublicKey, path_text
 from signers.cli.arguments import a_path, vault_argument
 from signers.cli.context import Context, pass_context
 from signers.errors import NodeError, utc
-from signers.private_keys import shown_key
-from signers.store.outcome import RootKey
+from signers.private_key_formats import shown_key
+from signers.store.held_keys import RootKey
 
 # The child key derivation rules of each curve. The empty string is the default rule.
 _RULES = {SECP256K1.name: ("",), ED25519.name: ("", COBO)}

@@ -7,16 +7,16 @@ import click
 
 from signers.cli.arguments import vault_argument
 from signers.cli.context import Context, pass_context
-from signers.coordinator.answers import Peer
+from signers.coordinator.responses import Peer
 from signers.errors import NodeError, plain
-from signers.files import read_json
+from signers.input_files import read_json
 from signers.store.anchors import AnchorRecord
 from signers.store.identity import Fingerprint, check_node_id
 from signers.store.pins import RUN_BY, Pin
-from wire.anchor import Anchor
-from wire.canonical import CanonicalError
+from wire.canonical_json import CanonicalError
 from wire.fields import WireError
-from wire.identity import KINDS, HolderCard, fingerprint_words
+from wire.holder_card import KINDS, HolderCard, fingerprint_words
+from wire.trust_anchor import Anchor
 
 _HEARD = (
     "When a vault of yours is to give one of them a share, your node tells the other holders that you have"

@@ -12,10 +12,10 @@ from mnemonic import Mnemonic
 import product
 from signers.cli.context import Context, pass_context
 from signers.errors import NodeError
-from signers.files import read_file, text_of
-from signers.store import sealing
+from signers.input_files import read_file, text_of
+from signers.store import encryption
 from signers.store.database import DATABASE_FILE, private_folder
-from signers.units import WRITTEN, Plan, state_of
+from signers.systemd_units import WRITTEN, Plan, state_of
 
 _SYSTEM = Path("/etc/systemd/system")
 
@@ -140,7 +140,7 @@ def _write(folder: Path, units: dict[str, str]) -> None:
 
 def _make_password(path: Path) -> None:
     # The password has 128 bits. It is encoded as words, because people will copy it by hand.
-    sealing.write_private(path, Mnemonic("english").generate(128))
+    encryption.write_private(path, Mnemonic("english").generate(128))
 
 
 def _commands(name: str, as_root: bool, page: bool) -> list[tuple[str, ...]]:

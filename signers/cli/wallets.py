@@ -11,16 +11,16 @@ import click
 from signers.cli.arguments import an_id, ed25519_hex_option
 from signers.cli.context import Context, pass_context
 from signers.coordinator.transport import HttpTransport, check_url
+from signers.daemon import serving
 from signers.errors import NodeError
-from signers.files import read_private, text_of
-from signers.local.keys import Keys
-from signers.local.relay import HttpRelay
-from signers.operate import serving
+from signers.input_files import read_private, text_of
+from signers.rooms.key_store import Keys
+from signers.rooms.relay_client import HttpRelay
 from signers.store.database import PerThread, open_database
-from signers.store.sealing import write_private
-from signers.vault.node import create_node
+from signers.store.encryption import write_private
 from signers.wallets.device import Device, Outcome, Wish
 from signers.wallets.signer import WalletSigner
+from signers.workflow.node import create_node
 from wire.wallet_order import DOMAIN
 
 _CONNECTIONS = 8

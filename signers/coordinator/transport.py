@@ -15,7 +15,8 @@ from urllib.parse import urlsplit
 import urllib3
 
 from signers import __version__
-from signers.coordinator.answers import (
+from signers.coordinator.connection_pool import Connections
+from signers.coordinator.responses import (
     Answer,
     Beginning,
     DecreeDocuments,
@@ -26,14 +27,13 @@ from signers.coordinator.answers import (
     read_introductions,
     read_lacking,
 )
-from signers.coordinator.connections import Connections
 from signers.errors import NodeError
-from wire.canonical import CanonicalError, Json, canonical_bytes, parse_json
+from wire.canonical_json import CanonicalError, Json, canonical_bytes, parse_json
 from wire.fields import WireError
 from wire.freeze import Freeze
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 from wire.introduction import Introduction
-from wire.node_request import sign_request
+from wire.node_request_signature import sign_request
 from wire.policy_statement import PolicyStatement
 
 T = TypeVar("T")

@@ -12,19 +12,19 @@ from typing import Any
 from mpc.certificate import Certificate
 from signers.errors import NodeError, Refusal
 from signers.store.database import Database, Row
+from signers.store.encryption import DataKey
 from signers.store.freezes import Freezes
-from signers.store.outcome import expected_keys
+from signers.store.held_keys import expected_keys
 from signers.store.pending_changes import PendingChanges
 from signers.store.pins import Words
 from signers.store.rows import insert, put
-from signers.store.sealing import DataKey
-from wire.anchor import Anchor
 from wire.intent import RECOVERY, RETIRED, Intent, RetiredSets
 from wire.record import Record, Time
+from wire.trust_anchor import Anchor
 
 _COLUMNS = "vault_id, anchor, checked_how, pinned_by, pinned_at"
 _MADE_HERE = "made with this node"
-# This is the highest epoch that a share set can have (wire.set_statement).
+# This is the highest epoch that a share set can have (wire.share_set_statement).
 _EVERY_EPOCH = 2**32 - 1
 # This is the prefix of a setting's name. Backups omit the setting, because the coordinator can show the
 # RoleChange again.
@@ -65,8 +65,8 @@ class Anchors:
 
     def __init__(self, database: Database) -> None:
         self._database = database
-        # These are the ids of the vaults that this process has updated since `signers/vault/policy_sync.py`
-        # last read them.
+        # These are the ids of the vaults that this process has updated since
+        # `signers/workflow/policy_sync.py` last read them.
         self.changed: set[str] = set()
 
     def get(self, vault_id: str, data_key: DataKey) -> AnchorRecord | None:

@@ -2,11 +2,11 @@
 
 from dataclasses import astuple
 
+from chains.decoders.effects import NETWORK, Pay
 from mpc.encoding import tagged_hash
 from signers.store.database import Database
 from signers.store.requests import RequestRecord
 from signers.store.rows import insert, select
-from wire.effects.effect import NETWORK, Pay
 from wire.intent import MAX_LIFETIME_MS, Intent
 from wire.payloads import Reading
 

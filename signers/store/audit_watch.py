@@ -7,11 +7,11 @@ not change what the node signs.
 
 from collections.abc import Callable
 
-from signers.coordinator.answers import ShownCheckpoint
+from signers.coordinator.responses import ShownCheckpoint
 from signers.store.database import Database
 from signers.store.rows import insert
-from wire.canonical import canonical_bytes, parse_json
-from wire.checkpoint import SEEN, Witness, judge
+from wire.audit_checkpoint import SEEN, Witness, judge
+from wire.canonical_json import canonical_bytes, parse_json
 
 # The node keeps this many countersigned checkpoints, which is one day at one a minute. The newest one covers
 # all earlier rows.

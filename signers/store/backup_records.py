@@ -4,8 +4,8 @@ import json
 from collections.abc import Iterable
 
 from signers.store.store import Store
-from wire.canonical import Json
-from wire.limits import MAX_BACKED_UP
+from wire.canonical_json import Json
+from wire.node_api_limits import MAX_BACKED_UP
 
 BACKUP, DRILL = "backup", "drill"
 

@@ -10,9 +10,9 @@ from signers.errors import NodeError, Refusal
 from signers.store.database import Database
 from signers.store.identity import Identity
 from signers.store.rows import put
-from wire.canonical import canonical_bytes, parse_json
-from wire.credential import MAX_CREDENTIALS, Credential
-from wire.identity import NODE, HolderCard
+from wire.canonical_json import canonical_bytes, parse_json
+from wire.holder_card import NODE, HolderCard
+from wire.passkey_credential import MAX_CREDENTIALS, Credential
 
 
 class SeenCards:

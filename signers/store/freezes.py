@@ -2,7 +2,7 @@
 
 from signers.store.database import Database
 from signers.store.rows import put
-from wire.canonical import canonical_bytes, parse_json
+from wire.canonical_json import canonical_bytes, parse_json
 from wire.freeze import Freeze
 
 

@@ -1,15 +1,15 @@
 """The past requests that this node can prove: those that created shares or changed the policy or Main group.
 
 A coordinator that was restored from an old dump has lost some of them, and gets them back from here
-(`signers/vault/handing_back.py`). Each request is stored with all votes and certificates that others need to
-verify it.
+(`signers/workflow/restore_upload.py`). Each request is stored with all votes and certificates that others
+need to verify it.
 """
 
 from dataclasses import replace
 
-from signers.coordinator.answers import DecreeDocuments
+from signers.coordinator.responses import DecreeDocuments
 from signers.store.database import Database
-from wire.canonical import canonical_bytes, parse_json
+from wire.canonical_json import canonical_bytes, parse_json
 from wire.intent import Intent
 
 # The node keeps this many of each vault's newest requests, which is more than eight months of a daily

@@ -12,8 +12,8 @@ from mpc.base58 import b58decode
 from mpc.encoding import HASH_SIZE
 from mpc.errors import EncodingError
 from signers.errors import NodeError
-from signers.store.sealing import DataKey, Place
-from wire.identity import NODE_ID_PREFIX, HolderCard, fingerprint_words, identity_hash, node_id
+from signers.store.encryption import DataKey, Place
+from wire.holder_card import NODE_ID_PREFIX, HolderCard, fingerprint_words, identity_hash, node_id
 
 SECRET_SIZE = 64
 

@@ -2,14 +2,14 @@
 
 from signers.store.database import Database, Row
 from signers.store.rows import insert
-from wire.canonical import canonical_bytes, parse_json
+from wire.canonical_json import canonical_bytes, parse_json
 from wire.introduction import Introduction
 
 
 class Introductions:
     """The `introductions` table, with this node's own introductions and those that it has received.
 
-    `signers/checks/introduced.py` decides on every check which of them count.
+    `signers/checks/introduced_nodes.py` decides on every check which of them count.
     """
 
     def __init__(self, database: Database) -> None:

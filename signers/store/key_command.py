@@ -13,7 +13,7 @@ import subprocess
 import time
 
 from signers.errors import NodeError
-from signers.store.sealing import Secret, parse_key
+from signers.store.encryption import Secret, parse_key
 
 # This is long enough to log in to a KMS on the other side of the world and fetch the key.
 PATIENCE_S = 30.0

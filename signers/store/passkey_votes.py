@@ -6,8 +6,8 @@ from signers.store.database import Database
 from signers.store.requests import IS_OPEN, STRENGTH
 from signers.store.rows import put
 from wire.approval import DECISIONS
-from wire.canonical import canonical_bytes, parse_json
-from wire.passkey import PasskeyApproval
+from wire.canonical_json import canonical_bytes, parse_json
+from wire.passkey_approval import PasskeyApproval
 
 
 @dataclass(frozen=True)

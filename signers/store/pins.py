@@ -8,9 +8,9 @@ from typing import Annotated
 
 from signers.errors import Refusal
 from signers.store.database import Database
+from signers.store.encryption import DataKey
 from signers.store.rows import columns, insert, put, select
-from signers.store.sealing import DataKey
-from wire.identity import KINDS, HolderCard
+from wire.holder_card import KINDS, HolderCard
 from wire.record import Id, OptionalHash, Record, Time, text
 
 # This is the type of free text that an operator has written.

@@ -4,13 +4,13 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from functools import lru_cache
 
-from signers.coordinator.answers import Documents
+from signers.coordinator.responses import Documents
 from signers.store.database import Database
 from signers.store.rows import put, select
 from wire.approval import APPROVE, DECISIONS, REJECT, WITHDRAW, Approval
-from wire.canonical import canonical_bytes, parse_json
+from wire.canonical_json import canonical_bytes, parse_json
 from wire.intent import Intent
-from wire.policy import VaultPolicy, policy_hash
+from wire.vault_policy import VaultPolicy, policy_hash
 
 # This node's verdicts on a request: ask the operator, approve by rule, refuse, or only notify the holder
 # (R17).

@@ -100,7 +100,7 @@ _RELEASED = (
     """CREATE TABLE IF NOT EXISTS quarantine (
         vault_id TEXT NOT NULL, role TEXT NOT NULL, epoch BIGINT NOT NULL, code TEXT NOT NULL,
         message TEXT NOT NULL, since BIGINT NOT NULL, PRIMARY KEY (vault_id, role))""",
-    # `anchor` is canonical JSON (wire.anchor).
+    # `anchor` is canonical JSON (wire.trust_anchor).
     """CREATE TABLE IF NOT EXISTS anchors (
         vault_id TEXT PRIMARY KEY, anchor TEXT NOT NULL, checked_how TEXT NOT NULL, pinned_by TEXT NOT NULL,
         pinned_at BIGINT NOT NULL, mac BLOB NOT NULL)""",
@@ -120,7 +120,7 @@ _RELEASED = (
     # This holds the vaults whose whole private keys were exported (R19).
     "CREATE TABLE IF NOT EXISTS exported (vault_id TEXT PRIMARY KEY, time BIGINT NOT NULL)",
     # This holds keys that were loaded for an Import, or generated to decrypt an Export
-    # (`signers/store/private_keys.py`).
+    # (`signers/store/waiting_keys.py`).
     """CREATE TABLE IF NOT EXISTS private_keys (
         name TEXT PRIMARY KEY, purpose TEXT NOT NULL, vault_id TEXT NOT NULL, made_at BIGINT NOT NULL,
         sealed BLOB NOT NULL)""",
@@ -131,7 +131,7 @@ _RELEASED = (
         delivered BIGINT NOT NULL DEFAULT 0, PRIMARY KEY (verdict, sequence))""",
     """CREATE TABLE IF NOT EXISTS log (
         id SERIAL PRIMARY KEY, time BIGINT NOT NULL, code TEXT NOT NULL, message TEXT NOT NULL)""",
-    # This holds the keys of authority domains other than vaults (signers.local). `source` is the key from
+    # This holds the keys of authority domains other than vaults (signers.rooms). `source` is the key from
     # which this one is derived. `room` is where its ceremony runs, and is '' once that has ended.
     """CREATE TABLE IF NOT EXISTS local_keys (
         key_id TEXT PRIMARY KEY, domain TEXT NOT NULL, role TEXT NOT NULL, owner TEXT NOT NULL,
@@ -184,18 +184,19 @@ _BY_STATE = (
     "CREATE INDEX IF NOT EXISTS certificates_by_group ON certificates (group_id, epoch)",
 )
 # This holds the notifications to the holder, and how often their confirmation codes were tried
-# (`signers/store/told.py`).
+# (`signers/store/notification_log.py`).
 _LETTERS = """CREATE TABLE letters (
     digest TEXT PRIMARY KEY, sent_at BIGINT NOT NULL, due_at BIGINT NOT NULL, failures BIGINT NOT NULL,
     tries BIGINT NOT NULL, answer TEXT NOT NULL, answered BIGINT NOT NULL)"""
-# This holds the nonces and coins for which the node has signed, with the requests (`signers/store/slots.py`).
+# This holds the nonces and coins for which the node has signed, with the requests
+# (`signers/store/signed_nonces.py`).
 _SLOTS = "CREATE TABLE slots (slot TEXT NOT NULL, digest TEXT NOT NULL, PRIMARY KEY (slot, digest))"
 # This holds the holders' signed freezes in `word` (freezes.py). `time` is in Unix milliseconds. `lifted` is 1
 # once a PolicyChange has lifted the freeze.
 _FREEZES = """CREATE TABLE freezes (
     vault_id TEXT NOT NULL, node_id TEXT NOT NULL, time BIGINT NOT NULL, word TEXT NOT NULL,
     lifted BIGINT NOT NULL, PRIMARY KEY (vault_id, node_id))"""
-# This holds the spending of the last 24 hours (`signers/store/payments.py`). `paid` is what the request's
+# This holds the spending of the last 24 hours (`signers/store/spending.py`). `paid` is what the request's
 # transaction at `position` pays.
 _PAYMENTS = (
     """CREATE TABLE payments (
@@ -214,7 +215,7 @@ _PENDING_PAIRS = (
     "ALTER TABLE share_pairs ADD COLUMN pending BLOB",
     "CREATE INDEX share_pairs_pending ON share_pairs (session_id) WHERE pending IS NOT NULL",
 )
-# Every sync looks for undelivered rows (`signers/store/unsent.py`).
+# Every sync looks for undelivered rows (`signers/store/undelivered.py`).
 _BY_DELIVERY = (
     "CREATE INDEX evidence_by_delivery ON evidence (delivered)",
     "CREATE INDEX audit_words_by_delivery ON audit_words (delivered)",
@@ -242,7 +243,7 @@ _REQUEST_IDS = (
         WHEN state IN ('open', 'Failed', 'AwaitingApproval') THEN '' ELSE state END
         FROM requests WHERE request_id <> '' ORDER BY received_at ON CONFLICT DO NOTHING""",
 )
-# See pending_changes.py, approved_payments.py, `signers/store/notices.py`, peer_protocols.py and
+# See pending_changes.py, approved_payments.py, `signers/store/notice_queue.py`, peer_protocols.py and
 # policy_status.py.
 _OWN_KNOWLEDGE = (
     """CREATE TABLE pending_changes (
@@ -256,7 +257,7 @@ _OWN_KNOWLEDGE = (
         protocol TEXT NOT NULL, node_id TEXT NOT NULL, PRIMARY KEY (protocol, node_id))""",
     "CREATE TABLE policy_status (vault_id TEXT PRIMARY KEY, statement TEXT NOT NULL, gaps TEXT NOT NULL)",
 )
-# This holds the browser sessions of the node's page (signers.confirm.sessions).
+# This holds the browser sessions of the node's page (signers.web.sessions).
 _PAGE_SESSIONS = "CREATE TABLE page_sessions (mac BLOB PRIMARY KEY, expires BIGINT NOT NULL)"
 _BY_EXTERNAL_ID = "CREATE INDEX signed_requests_by_external_id ON signed_requests (external_id)"
 STEPS = (

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 
 from mpc.session import SessionContext
 from signers.store.database import Database
+from signers.store.encryption import Place
 from signers.store.rows import insert, put, select
-from signers.store.sealing import Place
-from signers.store.set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED, HeldSet
+from signers.store.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED, HeldSet
 
 __all__ = ["ABANDONED", "ACTIVATED", "ERASED", "FINAL", "PREPARED", "Quarantine", "ShareRecord", "Shares"]
 

@@ -1,6 +1,6 @@
 """The node's store, which gives access to all tables, with the settings, clock, identity and security log.
 
-Public data can be read without the password, and secrets are encrypted (`signers/store/sealing.py`).
+Public data can be read without the password, and secrets are encrypted (`signers/store/encryption.py`).
 Everything that must not be forgotten is written before anything is sent (R23).
 """
 
@@ -16,32 +16,32 @@ from signers.store.approved_payments import ApprovedPayments
 from signers.store.audit_watch import AuditWords
 from signers.store.cards import SeenCards
 from signers.store.database import Database
+from signers.store.encryption import KdfCost, Keyring
 from signers.store.evidence import Evidence
 from signers.store.freezes import Freezes
 from signers.store.history import History
 from signers.store.introductions import Introductions
-from signers.store.notices import Notices
+from signers.store.notice_queue import Notices
+from signers.store.notification_log import Letters
 from signers.store.passkey_votes import PasskeyVotes
-from signers.store.payments import Payments
 from signers.store.peer_protocols import PeerProtocols
 from signers.store.pending_changes import PendingChanges
 from signers.store.pins import Pins
 from signers.store.policy_status import PolicyStatuses
-from signers.store.private_keys import PrivateKeys
 from signers.store.request_ids import RequestIds
 from signers.store.requests import Requests
 from signers.store.rows import insert, put, select
-from signers.store.sealing import KdfCost, Keyring
 from signers.store.sessions import Sessions
+from signers.store.set_statements import Statements
 from signers.store.shares import Shares
+from signers.store.signed_nonces import Slots
 from signers.store.signed_requests import SignedRequests
-from signers.store.slots import Slots
-from signers.store.statements import Statements
-from signers.store.told import Letters
-from signers.store.unsent import Unsent
-from wire.canonical import canonical_bytes, parse_json
-from wire.identity import HolderCard
-from wire.policy import MAX_GRACE_MS
+from signers.store.spending import Payments
+from signers.store.undelivered import Unsent
+from signers.store.waiting_keys import PrivateKeys
+from wire.canonical_json import canonical_bytes, parse_json
+from wire.holder_card import HolderCard
+from wire.vault_policy import MAX_GRACE_MS
 
 # This setting holds the latest time that this node has seen (R15).
 HIGH_WATER = "time_high_water"

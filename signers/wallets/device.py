@@ -10,11 +10,11 @@ from hashlib import sha256
 
 from mpc.signing import Signature
 from signers.errors import NodeError
-from signers.local.keys import NEW, Keys, LocalKey
-from signers.local.relay import HttpRelay
-from signers.wallets.private_keys import import_private_key, write_private_key
-from signers.wallets.side import Side, address_of, chain_of, statement_of
-from wire.canonical import CanonicalError
+from signers.rooms.key_store import NEW, Keys, LocalKey
+from signers.rooms.relay_client import HttpRelay
+from signers.wallets.chain_key_formats import import_private_key, write_private_key
+from signers.wallets.wallet_shares import Side, address_of, chain_of, statement_of
+from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 from wire.wallet_order import Invitation, Operation, WalletOrder
 
@@ -28,7 +28,7 @@ class Wish:
     * `own` lists the IDs of parties on the user's other devices.
     * `private_key` is a key to import, in a format of the chain's wallets.
     * `export` allows the complete private key to be exported to this device.
-    * `ed25519_hex` is described in `signers.private_keys`.
+    * `ed25519_hex` is described in `signers.private_key_formats`.
     """
 
     message: str | None = None

@@ -15,17 +15,17 @@ from pathlib import Path
 from signers import __version__
 from signers.coordinator.transport import BackOff, HttpTransport, TransportError, read_answer
 from signers.errors import NodeError, Refusal
-from signers.local.errors import CeremonyFailed
-from signers.local.keys import NEW, Keys, LocalKey
-from signers.local.relay import Relay
+from signers.rooms.errors import CeremonyFailed
+from signers.rooms.key_store import NEW, Keys, LocalKey
+from signers.rooms.relay_client import Relay
 from signers.store.database import TakenOver
-from signers.wallets.book import Book
-from signers.wallets.judge import admit, own_wallet, verify_token
-from signers.wallets.news import Activation, Call, News
+from signers.wallets.authorization import admit, own_wallet, verify_token
+from signers.wallets.records import Book
 from signers.wallets.rules import load_rules, rules_for
-from signers.wallets.side import Side
-from wire.canonical import Json
-from wire.limits import MAX_REASON, MAX_WAIT_MS
+from signers.wallets.sync_messages import Activation, Call, News
+from signers.wallets.wallet_shares import Side
+from wire.canonical_json import Json
+from wire.node_api_limits import MAX_REASON, MAX_WAIT_MS
 from wire.wallet_order import Invitation, Operation, WalletOrder
 
 log = logging.getLogger("quorate.wallets")

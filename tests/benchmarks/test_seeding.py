@@ -4,13 +4,12 @@ import pytest
 from django.db import connection
 
 from benchmarks.seeding import seed, seed_signs
-from tests.tss.nodes import Site
+from quorate.webhooks.models import OutboxEvent
+from tests.tss.simulation import Site
 from tests.tss.test_signing import signing
 from tests.vaults.conftest import Tenant
-from tss import jobs
+from tss import jobs, retention
 from tss.models import OPEN_STATES, Message, TssRequest
-from tss.requests import retention
-from webhooks.models import OutboxEvent
 
 
 def test_copies_are_listed_filtered_and_found(tenant: Tenant) -> None:

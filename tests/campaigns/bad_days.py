@@ -15,7 +15,7 @@ from typing import Any
 
 from client import ApiError
 from quickstart.processes import ROOT
-from tests.campaigns import machines
+from tests.campaigns import infrastructure_faults
 from tests.campaigns.kill_matrix import SETTINGS
 from tests.live.stack import Stack, running
 
@@ -57,7 +57,7 @@ def older_dump(stack: Stack) -> str:
 # Each case with the settings of its stack.
 CASES: dict[str, tuple[dict[str, Any], Callable[[Stack], str]]] = {
     "older-dump": (SETTINGS, older_dump),
-    "machines": (machines.SETTINGS, machines.play),
+    "machines": (infrastructure_faults.SETTINGS, infrastructure_faults.play),
 }
 
 

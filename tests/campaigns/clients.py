@@ -21,7 +21,16 @@ from pathlib import Path
 from typing import Any
 
 from quickstart.processes import ROOT, ProcessDied, Processes
-from tests.live.sdk import ENVIRONMENTS, NODE, Seen, assert_documented, javascript, python_sdk, root_keys, run
+from tests.live.sdk_runner import (
+    ENVIRONMENTS,
+    NODE,
+    Seen,
+    assert_documented,
+    javascript,
+    python_sdk,
+    root_keys,
+    run,
+)
 from tests.live.stack import pause
 
 PASSED, FAILED, NOT_RUN = "passed", "FAILED", "not run"

@@ -27,7 +27,7 @@ from pathlib import Path
 from product import VERSION
 from quickstart.processes import ProcessDied, die_with_parent
 from tests.docker.boot import SERVERS, Boot
-from tests.docker.containers import DOCKER, ROOT
+from tests.docker.docker_files import DOCKER, ROOT
 from tests.services import ServiceError, programs, provide_postgres
 
 IMAGE = f"quorate:{VERSION}"

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from client import ApiError
-from tests.live.proxy import carries_decision, carries_round
+from tests.live.recording_proxy import carries_decision, carries_round
 from tests.live.stack import Stack, running
 
 MAIN, RECOVERERS, LOST, SPARE = ["alice", "bob", "carol"], ["service", "carol", "erin"], "bob", "dave"

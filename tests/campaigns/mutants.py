@@ -33,8 +33,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bin._bootstrap import CACHE, ROOT
+from tests.campaigns.mutation_plugin import Record, cover_of
 from tests.campaigns.settled import entries_for, may_survive, settle, stands_for
-from tests.campaigns.trials import Record, cover_of
 from tests.services import ServiceError, provide_postgres, provide_redis
 
 _TARGETS = tomllib.loads(Path(__file__).with_name("mutation_targets.toml").read_text())
@@ -52,7 +52,10 @@ def main(arguments: list[str]) -> int:
         prog="bin/mutants", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument(
-        "modules", nargs="*", metavar="MODULE", help="a path like signers/vault/settle.py; default: all"
+        "modules",
+        nargs="*",
+        metavar="MODULE",
+        help="a path like signers/workflow/share_lifecycle.py; default: all",
     )
     parser.add_argument("--minutes", type=float, default=60.0, help="how long to go on (default: 60)")
     parser.add_argument("--only", default="", metavar="REGEX", help="only changes that it finds")
@@ -168,7 +171,7 @@ def _try(
     """Try the mutants of these modules. Return False, and try none, if the tests fail without a mutation."""
     print(f"=== {', '.join(modules)}", flush=True)
     command = [
-        *(sys.executable, "-m", "pytest", "-q", "--numprocesses=0", "-p", "tests.campaigns.trials"),
+        *(sys.executable, "-m", "pytest", "-q", "--numprocesses=0", "-p", "tests.campaigns.mutation_plugin"),
         *("--covers", str(covers), "--records", str(_RECORDS), *choice),
         *(f"--mutate={each}" for each in modules),
         *tests,

@@ -14,9 +14,9 @@ from bin._bootstrap import ROOT
 from tests.campaigns import mutants as campaign
 from tests.campaigns import settled
 from tests.campaigns.mutants import HELD, MODULES, Exposed, raise_loopback
+from tests.campaigns.mutation_plugin import Record
 from tests.campaigns.mutations import mutants
 from tests.campaigns.settled import SURVIVORS, stands_for
-from tests.campaigns.trials import Record
 
 DOOR = """
 def door(youngest):
@@ -95,7 +95,7 @@ def test_what_no_test_notices_is_found(tmp_path: Path) -> None:
     door.write_text(DOOR)
     (tmp_path / "test_door.py").write_text(TESTS)
     command = [
-        *(sys.executable, "-m", "pytest", "-q", "--numprocesses=0", "-p", "tests.campaigns.trials"),
+        *(sys.executable, "-m", "pytest", "-q", "--numprocesses=0", "-p", "tests.campaigns.mutation_plugin"),
         *(f"--mutate={door}", "--covers", str(tmp_path), "--records", str(tmp_path)),
         *("--until", str(time.time() + 100), "--quick", str(tmp_path / "test_door.py")),
     ]
@@ -112,7 +112,7 @@ def test_what_no_test_notices_is_found(tmp_path: Path) -> None:
 def test_what_was_not_tried_counts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    module = "wire/passkey.py"
+    module = "wire/passkey_approval.py"
     monkeypatch.setattr(campaign, "_RECORDS", tmp_path)
     monkeypatch.setattr(settled, "SETTLED", tmp_path / "settled.json")
     changes = list(Record(module, tmp_path).functions)
@@ -155,7 +155,7 @@ def test_what_is_settled_holds_for_the_same_function_and_reasons(
 
 def test_a_record_goes_on_from_what_is_settled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(settled, "SETTLED", tmp_path / "settled.json")
-    module = "wire/passkey.py"
+    module = "wire/passkey_approval.py"
     functions = Record(module, tmp_path / "here").functions
     settled.settle(module, functions, dict.fromkeys(functions, "a test"))
     assert Record(module, tmp_path / "elsewhere").results.keys() == functions.keys()

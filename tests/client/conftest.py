@@ -7,11 +7,11 @@ from typing import Any
 import httpx2
 import pytest
 
-from audit import rationing
 from client import Quorate, steps
-from config.layers.response_signing import public_key
-from tests.standing import standing
-from tests.tss.nodes import SYSTEM, Site, fresh
+from config.middleware.response_signing import public_key
+from quorate.audit import throttle
+from tests.fixture_cache import standing
+from tests.tss.simulation import SYSTEM, Site, fresh
 from tests.vaults.client import SignedCall, send
 from tss.models import TssRequest
 from vaults import services
@@ -58,7 +58,7 @@ class World:
 
 @pytest.fixture
 def world(transactional_db: None, monkeypatch: pytest.MonkeyPatch) -> World:
-    rationing.forget()
+    throttle.forget()
     monkeypatch.setattr(steps, "_FIRST_PAUSE_S", 0.0)
     site = standing(Site.with_key)
     key = services.generate_api_key(

@@ -17,10 +17,10 @@ from embit.networks import NETWORKS
 from embit.psbt import PSBT
 
 from client import bitcoin, bitcoin_core, configuration
-from config.layers.response_signing import public_key
+from config.middleware.response_signing import public_key
 from mpc.xpub import ExtendedPublicKey
+from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
 from tests.client.conftest import World
-from tests.wire.coins import PATHS, PAYEE, Coin, payment
 from tss.models import TssRequest
 
 Command = Callable[..., tuple[int, str, str]]

@@ -8,15 +8,15 @@ import httpx2
 import pytest
 
 import client
+from chains.decoders.ethereum import Transaction
 from client import ApiError, Cancelled, NotVerified, QuorateError, Rejected, StillWaiting, Unreachable
-from client.site import Site
+from client.endpoint import Site
 from mpc.signing import Signature
+from tests.chains.eip712_builders import data, permit
+from tests.chains.test_solana import LASTING, TRANSFER
 from tests.client.conftest import World
-from tests.wire.test_solana_messages import LASTING, TRANSFER
-from tests.wire.typed import data, permit
 from tss.models import TssRequest
 from vaults import services
-from wire.effects.ethereum import Transaction
 
 PAYMENT = {
     "to": "0x52908400098527886E0F7030069857D2E4169EE7",

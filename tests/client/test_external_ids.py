@@ -7,11 +7,11 @@ import pytest
 from client import ApiError, steps
 from client.payloads import sign_request
 from mpc.xpub import ExtendedPublicKey
+from tests.chains.eip712_builders import data, permit
+from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.chains.test_solana import TRANSFER
 from tests.client.test_client import PAYMENT
-from tests.tss.nodes import SYSTEM
-from tests.wire.coins import PAYEE, Coin, payment
-from tests.wire.test_solana_messages import TRANSFER
-from tests.wire.typed import data, permit
+from tests.tss.simulation import SYSTEM
 from tss import proofs
 from tss.documents import intent_of
 from vaults import services

@@ -4,9 +4,9 @@ import pytest
 from nacl.signing import SigningKey
 
 from client import NotVerified
-from config.layers.response_signing import public_key
+from config.middleware.response_signing import public_key
 from quickstart.api import Api, ApiError
-from tests.config.test_body_cap import port  # noqa: F401
+from tests.config.test_body_limit import port  # noqa: F401
 from tests.vaults.conftest import ACTOR
 from vaults import services
 from vaults.scopes import ALL_SCOPES

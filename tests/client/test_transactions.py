@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
+from chains.decoders import rlp
+from chains.decoders.ethereum import Transaction
 from client.ethereum_transaction import signed, unsigned, v_of
 from mpc.signing import Signature
-from wire.effects import rlp
-from wire.effects.ethereum import Transaction
 
 PAYEE = bytes(range(20))
 ACCESS = {"address": "0x" + PAYEE.hex(), "storageKeys": ["0x" + "07" * 32]}

@@ -12,7 +12,7 @@ from django.test import RequestFactory
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from audit.models import AuditRow
+from quorate.audit.models import AuditRow
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.test_tenants import ids_of
 from vaults import services

@@ -19,8 +19,8 @@ django.setup()
 from django.core.management import call_command
 call_command("migrate", verbosity=0)
 from config import embedded_worker
-from runtime import signs
-from tests.tss.nodes import Site, fresh
+from quorate.runtime import heartbeats
+from tests.tss.simulation import Site, fresh
 from tss.models import TssRequest
 
 def until(probe, what):
@@ -41,7 +41,7 @@ began = time.monotonic()
 second = site.approved()
 until(lambda: fresh(second).state == "Running", "the last approval rings the worker")
 print("started after", round(time.monotonic() - began, 3))
-until(lambda: all(signs.alive().values()), "worker, beat and sweeps show that they live")
+until(lambda: all(heartbeats.alive().values()), "worker, beat and sweeps show that they live")
 ceremony = second.ceremonies.get()
 site.run(ceremony)
 until(lambda: fresh(second).state == "Succeeded", "the certificate rings the worker")

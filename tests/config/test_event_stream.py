@@ -15,16 +15,16 @@ from django.db import connection
 from nacl.signing import VerifyKey
 
 from config.asgi import application
-from config.layers.response_signing import public_key
+from config.middleware.response_signing import public_key
 from config.views import event_stream
+from quorate.webhooks.models import OutboxEvent
+from quorate.webhooks.outbox import emit
+from quorate.webhooks.representation import payload
+from tests.quorate.webhooks.test_event_feed import open_transaction
 from tests.vaults.client import Client, SignedCall, double_sha256
 from tests.vaults.conftest import ACTOR, Tenant
-from tests.webhooks.test_feed import open_transaction
 from vaults import services
-from vaults.api.stream_slots import StreamSlot
-from webhooks.models import OutboxEvent
-from webhooks.outbox import emit
-from webhooks.representation import payload
+from vaults.api.stream_limit import StreamSlot
 
 pytestmark = pytest.mark.embedded
 

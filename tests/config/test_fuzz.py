@@ -22,8 +22,8 @@ from schemathesis import GenerationMode
 from schemathesis.core.result import Ok
 
 from tests.vaults.client import SignedCall
-from tests.vaults.conformance import document
 from tests.vaults.conftest import Tenant
+from tests.vaults.openapi_conformance import document
 from tests.vaults.test_tenants import ids_of
 
 SITE = "http://127.0.0.1"

@@ -13,16 +13,16 @@ from django.utils import timezone
 from prometheus_client.parser import text_string_to_metric_families
 from pytest_django import DjangoAssertNumQueries, Settings
 
-from audit import services as audit
-from audit.models import AuditRow
-from config.views.site import metrics
-from runtime import signs
+from config.views.service_endpoints import metrics
+from quorate.audit import services as audit
+from quorate.audit.models import AuditRow
+from quorate.runtime import heartbeats
+from quorate.webhooks.models import Delivery, OutboxEvent, WebhookEndpoint
 from tests.services import provide_redis
 from tests.services.server import free_port
-from tests.tss.nodes import Site
+from tests.tss.simulation import Site
 from tss.models import TssRequest
 from vaults.models import Node
-from webhooks.models import Delivery, OutboxEvent, WebhookEndpoint
 
 pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
 
@@ -39,9 +39,9 @@ def ready() -> tuple[int, dict[str, Any]]:
 def workers(monkeypatch: pytest.MonkeyPatch, settings: Settings) -> None:
     """Fresh heartbeats of a worker, beat and the sweeper, written by this process."""
     settings.QUORATE = settings.QUORATE | {"WAKEUPS": "memory"}
-    monkeypatch.setattr(signs, "_given", {})
-    for part in signs.FRESH_S:
-        signs.give(part)
+    monkeypatch.setattr(heartbeats, "_given", {})
+    for part in heartbeats.FRESH_S:
+        heartbeats.give(part)
 
 
 @pytest.mark.usefixtures("workers")
@@ -67,15 +67,15 @@ def test_what_redis_says(settings: Settings, monkeypatch: pytest.MonkeyPatch) ->
     gone, is no Redis."""
     with provide_redis() as server:
         settings.QUORATE = settings.QUORATE | {"WAKEUPS": "redis", "REDIS_URL": server.url}
-        monkeypatch.setattr(signs, "_given", {})
-        for part in signs.FRESH_S:
-            signs.give(part)
+        monkeypatch.setattr(heartbeats, "_given", {})
+        for part in heartbeats.FRESH_S:
+            heartbeats.give(part)
         client, day = redis.Redis.from_url(server.url), 24 * 3600
         client.pexpire("quorate:alive:sweep", (day - 60) * 1000)
         client.pexpire("quorate:alive:worker", (day + 600) * 1000)
         body = ready()[1]
         assert 60 <= body["last_sweep_s"] < 90
-        found = {part: body["checks"][part] for part in ("redis", *signs.FRESH_S)}
+        found = {part: body["checks"][part] for part in ("redis", *heartbeats.FRESH_S)}
         assert found == {"redis": "ok", "worker": "missing", "beat": "ok", "sweep": "missing"}
         client.config_set("maxmemory", 1)
         status, body = ready()

@@ -1,6 +1,6 @@
 """The OpenAPI document is complete, and a browser can display it.
 
-Every response that a test receives is validated against it (tests/vaults/conformance.py), and
+Every response that a test receives is validated against it (tests/vaults/openapi_conformance.py), and
 tests/config/test_fuzz.py generates requests from it.
 """
 
@@ -16,7 +16,7 @@ from django.urls import get_resolver
 
 from config.views import openapi
 from tests.vaults.client import Reply, SignedCall, send
-from tests.vaults.conformance import conforms
+from tests.vaults.openapi_conformance import conforms
 from tests.vaults.test_tenants import patterns, routes
 from vaults.api.base import ApiView, Call
 from vaults.api.operations import Operation

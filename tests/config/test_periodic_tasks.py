@@ -7,8 +7,8 @@ import pytest
 from celery import Celery
 
 from config.celery import app
-from runtime import beat, workers
-from runtime.pulse import Scheduler
+from quorate.runtime import celery_scheduler, task_queue
+from quorate.runtime.celery_heartbeats import Scheduler
 
 # Celery's own, and what each worker sends to itself.
 OTHERS = ("celery.", "runtime.pulse.")
@@ -35,7 +35,7 @@ def test_no_task_ends_by_the_clock_of_another_machine() -> None:
 
 def test_beat_goes_on_when_its_clock_was_set_back() -> None:
     with Celery(broker="memory://") as alone:
-        scheduler = beat.Scheduler(alone, lazy=True)
+        scheduler = celery_scheduler.Scheduler(alone, lazy=True)
         scheduler.add(name="sweep", task="tss.tasks.sweep", schedule=2.0)
         scheduler.schedule["sweep"].last_run_at += timedelta(minutes=10)
         assert scheduler.tick() <= 2
@@ -43,7 +43,7 @@ def test_beat_goes_on_when_its_clock_was_set_back() -> None:
 
 def test_nothing_piles_up_while_no_worker_lives(monkeypatch: pytest.MonkeyPatch) -> None:
     """Beat goes on ringing when somebody works again."""
-    monkeypatch.setattr(workers, "_CROWD", 3)
+    monkeypatch.setattr(task_queue, "_CROWD", 3)
     with Celery(broker="memory://") as alone:
         alone.conf.task_default_queue = "nobody works on this"
         alone.set_current()

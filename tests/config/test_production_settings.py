@@ -17,8 +17,8 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db.utils import ConnectionHandler
 from psycopg import sql
 
-from config.addresses import redis_url
 from config.database import postgres
+from config.url_parsing import redis_url
 from quickstart.processes import python
 from tests.services import provide_redis
 from tests.services.databases import own_database

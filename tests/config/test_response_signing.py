@@ -9,7 +9,7 @@ from asgiref.sync import async_to_sync
 from django.conf import LazySettings
 from nacl.signing import SigningKey
 
-from config.layers.response_signing import ResponseSigning, public_key
+from config.middleware.response_signing import ResponseSigning, public_key
 from tests.vaults.client import Client, Reply, SignedCall, send, verify
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services

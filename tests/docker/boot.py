@@ -13,7 +13,7 @@ import urllib3
 
 from client import Quorate
 from quickstart.processes import Processes
-from tests.docker.containers import DOCKER, compose, start_order
+from tests.docker.docker_files import DOCKER, compose, start_order
 from tests.services import programs
 
 NODES = ("alice", "bob", "carol")

@@ -10,7 +10,7 @@ import pytest
 
 from quickstart.processes import python
 from tests.docker.boot import Boot
-from tests.docker.containers import ROOT, packaged
+from tests.docker.docker_files import ROOT, packaged
 from tests.services import provide_postgres, provide_redis
 from tests.services.server import free_port
 

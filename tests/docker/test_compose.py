@@ -15,7 +15,7 @@ import pytest
 
 from product import VERSION
 from quorate import cli as commands
-from tests.docker.containers import DOCKER, ROOT, compose, instructions, packaged, start_order
+from tests.docker.docker_files import DOCKER, ROOT, compose, instructions, packaged, start_order
 
 FILE = compose()
 SERVICES: dict[str, Any] = FILE["services"]

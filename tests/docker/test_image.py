@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from tests.campaigns.image import run_options
-from tests.docker.containers import compose
+from tests.docker.docker_files import compose
 
 SECRETS, VOLUMES = Path("/s"), {"demo": Path("/v/demo"), "service_signer": Path("/v/signer")}
 

@@ -28,10 +28,17 @@ from django.urls import URLResolver, get_resolver
 from product import ROOT
 from tests.interface.compatibility import SNAPSHOT, broken
 
-PACKAGES = ("config", "installation", "quickstart", "quorate", "signers", "tss", "vaults")
+PACKAGES = ("config", "quickstart", "quorate", "signers", "tss", "vaults")
 # Every module of these packages is public.
 PUBLIC_PACKAGES = ("client", "mpc")
-PUBLIC_MODULES = ("quickstart.api", "tss.builders", "tss.services", "vaults.services")
+PUBLIC_MODULES = (
+    "client.answers",
+    "client.site",
+    "quickstart.api",
+    "tss.builders",
+    "tss.services",
+    "vaults.services",
+)
 # These modules import the client's optional dependencies.
 NEED_EXTRAS = ("client.ethereum_account", "client.solana_signer")
 ARGPARSE_PROGRAMS = {
@@ -42,7 +49,7 @@ ARGPARSE_PROGRAMS = {
 }
 CLICK_PROGRAMS = {
     "quorate": ("quorate.cli", "main"),
-    "quorate setup": ("installation.__main__", "setup"),
+    "quorate setup": ("quorate.setup.__main__", "setup"),
     "quorate-signer": ("signers.cli", "main"),
 }
 # Django and its plug-ins give these names to every model.
@@ -76,7 +83,7 @@ def routes(resolver=None, prefix="/", namespace=""):
 
 
 def vertex_routes():
-    from signers.api.app import VertexApp
+    from signers.vertex_api.app import VertexApp
 
     for endpoint in VertexApp(None).endpoints:
         yield from (f"vertex-route {endpoint.path} {method}" for method in endpoint.methods)

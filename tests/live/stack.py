@@ -23,7 +23,7 @@ from client import Quorate
 from quickstart.nodes import DemoNode, in_parallel
 from quickstart.processes import ROOT, Processes, python
 from quickstart.site_setup import NODES
-from tests.live.proxy import Proxy
+from tests.live.recording_proxy import Proxy
 from tests.services import PgBouncer, provide_postgres, provide_redis
 from tests.services.clocks import Clock
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from quickstart.processes import ROOT
-from signers.vault.node import open_store
+from signers.workflow.node import open_store
 from tests.campaigns.releases import RELEASES, TODAY, Installation, extract, unpack
 from tests.campaigns.upgrade import check_demo
 

@@ -44,14 +44,16 @@ def test_the_whole_product_is_there_and_nothing_beside_it(wheels):
     names = {name for name in wheels["quorate"].namelist() if ".dist-info/" not in name}
     assert {name.partition("/")[0] for name in names} == {"quorate"}
     found = {name.removeprefix("quorate/") for name in names}
-    assert found == expected | {"__init__.py", "__main__.py", "cli.py", "service_signer.py"}
+    assert found == expected | {
+        name.removeprefix("tree/quorate/") for name in files(product.ROOT / "quorate")
+    }
 
 
 def test_a_node_has_no_part_of_the_site(wheels):
     names = {name for name in wheels["quorate-signer"].namelist() if ".dist-info/" not in name}
     assert {name.partition("/")[0] for name in names} == {"quorate_signer"}
     tree = {name.split("/")[2] for name in names if name.startswith("quorate_signer/tree/")}
-    assert tree == {"docs", "mpc", "product.py", "signers", "wire"}
+    assert tree == {"chains", "docs", "mpc", "product.py", "signers", "wire"}
     missing = files(product.ROOT / "signers") - {name.removeprefix("quorate_signer/") for name in names}
     assert {name.removeprefix("tree/signers/") for name in missing} == {
         *("README.md", "pyproject.toml", "hatch_build.py"),  # make the package

@@ -6,9 +6,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from tests.signers.mailbox import Group, Request
-from wire.batch import Batch
-from wire.identity import HolderCard
+from tests.signers.fake_coordinator import Group, Request
+from wire.ceremony_context import protocols_of
+from wire.holder_card import HolderCard
 from wire.intent import (
     CURVES,
     KEY_GEN,
@@ -28,8 +28,8 @@ from wire.intent import (
     RetiredSets,
 )
 from wire.manifest import Manifest
-from wire.policy import VaultPolicy
-from wire.session import protocols_of
+from wire.sign_batch import Batch
+from wire.vault_policy import VaultPolicy
 
 if TYPE_CHECKING:
     from tests.signers.world import World

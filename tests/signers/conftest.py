@@ -7,9 +7,9 @@ from typing import Any, TypeVar
 
 import pytest
 
-from tests import standing
+from tests import fixture_cache
 from tests.services.databases import own_database
-from tests.signers.lineage import Lineage, standing_vault
+from tests.signers.vault_history import Lineage, standing_vault
 from tests.signers.world import World
 
 T = TypeVar("T", World, Lineage)
@@ -73,7 +73,7 @@ def _keyed(_standing_world: World, tmp_path_factory: pytest.TempPathFactory) -> 
 @pytest.fixture
 def keyed(_keyed: Callable[[bool], World], tmp_path: Path) -> Iterator[World]:
     """Yield three nodes that hold a 2-of-3 key."""
-    yield from _copy(_keyed(standing.PAIRED), tmp_path / "keyed")
+    yield from _copy(_keyed(fixture_cache.PAIRED), tmp_path / "keyed")
 
 
 @pytest.fixture(scope="session")
@@ -94,4 +94,4 @@ def _vault(tmp_path_factory: pytest.TempPathFactory) -> Callable[[bool], Lineage
 @pytest.fixture
 def vault(_vault: Callable[[bool], Lineage], tmp_path: Path) -> Iterator[Lineage]:
     """Yield a vault with three groups and two more nodes that have its anchor. See `standing_vault`."""
-    yield from _copy(_vault(standing.PAIRED), tmp_path / "vault")
+    yield from _copy(_vault(fixture_cache.PAIRED), tmp_path / "vault")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from signers.vault import channel
+from signers.workflow import notification_transport
 from tests.signers.world import World
 
 
@@ -12,7 +12,7 @@ class Phone:
     def __init__(self, world: World, monkeypatch: pytest.MonkeyPatch, name: str = "a") -> None:
         self._world, self._name = world, name
         self._received: list[str] = []
-        monkeypatch.setattr(channel, "sender", lambda address: self._received.append)
+        monkeypatch.setattr(notification_transport, "sender", lambda address: self._received.append)
         world.nodes[name].telling.address = "https://127.0.0.1/topic"
 
     def news(self) -> list[str]:

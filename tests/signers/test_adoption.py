@@ -10,9 +10,9 @@ import pytest
 
 from mpc.certificate import Certificate
 from signers.store.sessions import FINISHED, WAITING
-from signers.store.set_rules import ABANDONED, ACTIVATED, FINAL, PREPARED
-from tests.signers.ceremonies import Answers, until_round
-from tests.signers.mailbox import FAILED, SUCCEEDED
+from signers.store.share_set_rules import ABANDONED, ACTIVATED, FINAL, PREPARED
+from tests.signers.fake_coordinator import FAILED, SUCCEEDED
+from tests.signers.tampering import Answers, until_round
 from tests.signers.test_share_sets import refreshing, session_states, states, withhold
 from tests.signers.world import GROUP, World
 

@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from signers.checks.chain import Proofs, check_newest, check_source
+from signers.checks.certificate_chain import Proofs, check_newest, check_source
 from signers.errors import NodeError
-from signers.store.outcome import expected_keys
-from tests.signers.lineage import MAIN, SIGNING, SPARE, Lineage, Proposal, refusal
-from wire.anchor import Anchor
-from wire.canonical import CanonicalError
+from signers.store.held_keys import expected_keys
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, Lineage, Proposal, refusal
+from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 from wire.intent import ExpectedKey
+from wire.trust_anchor import Anchor
 
 pytestmark = pytest.mark.slow
 

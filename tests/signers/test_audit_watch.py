@@ -9,12 +9,21 @@ from click.testing import CliRunner
 from nacl.signing import SigningKey
 
 from signers.cli.commands import main
-from signers.coordinator.answers import Answer, ShownCheckpoint
+from signers.coordinator.responses import Answer, ShownCheckpoint
 from signers.coordinator.transport import Transport
 from signers.store.audit_watch import MAX_KEPT, consider
 from tests.signers.world import World
-from wire.canonical import Json, canonical_bytes, parse_json
-from wire.checkpoint import FORK, OTHER_KEY, SEEN, WENT_BACK, Checkpoint, Witness, follow, parse_checkpoint
+from wire.audit_checkpoint import (
+    FORK,
+    OTHER_KEY,
+    SEEN,
+    WENT_BACK,
+    Checkpoint,
+    Witness,
+    follow,
+    parse_checkpoint,
+)
+from wire.canonical_json import Json, canonical_bytes, parse_json
 from wire.fields import WireError
 
 KEY = SigningKey(bytes(32))

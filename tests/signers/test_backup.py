@@ -12,14 +12,14 @@ from pathlib import Path
 
 import pytest
 
-from signers.backups import file, nodes
+from signers.backups import backup_restore, file_format
 from signers.backups.contents import Contents
 from signers.errors import NodeError
 from signers.store import backup_records
-from signers.store.sealing import Secret, password
-from signers.vault.node import Node, open_store
-from tests.live.secrets import spellings
-from tests.signers.ceremonies import run_out, until_round
+from signers.store.encryption import Secret, password
+from signers.workflow.node import Node, open_store
+from tests.live.secret_search import spellings
+from tests.signers.tampering import run_out, until_round
 from tests.signers.test_share_sets import refreshing
 from tests.signers.world import CHEAP as CHEAP_KEY
 from tests.signers.world import GROUP, SECRET, VAULT, World
@@ -33,12 +33,12 @@ CHEAP = 10
 
 def back_up(world: World, name: str = "a") -> Path:
     path = world.folder / f"{name}.quorate"
-    nodes.make(world.nodes[name], path, PASSWORD, CHEAP)
+    backup_restore.make(world.nodes[name], path, PASSWORD, CHEAP)
     return path
 
 
 def contents(path: Path, secret: Secret = PASSWORD) -> Contents:
-    return Contents.parse(file.read(path).open(secret), path.name)
+    return Contents.parse(file_format.read(path).open(secret), path.name)
 
 
 def start_from(world: World, name: str, path: Path) -> Node:
@@ -46,7 +46,9 @@ def start_from(world: World, name: str, path: Path) -> Node:
     world.store(name).close()
     shutil.rmtree(world.state(name))
     store = open_store(world.state(name))
-    nodes.restore(nodes.check(file.read(path), PASSWORD), store, SECRET, world.state(name), CHEAP_KEY)
+    backup_restore.restore(
+        backup_restore.check(file_format.read(path), PASSWORD), store, SECRET, world.state(name), CHEAP_KEY
+    )
     store.close()
     return world.reopen(name)
 
@@ -81,7 +83,7 @@ def test_r30_a_backup_has_no_session_and_none_of_its_secrets(keyed: World) -> No
     ceremonies = keyed.nodes["a"].runner._ceremonies
     seeds = ceremonies.machine(session, ceremonies.of(session))._secrets
     path = back_up(keyed)
-    text = file.read(path).open(PASSWORD)
+    text = file_format.read(path).open(PASSWORD)
     assert set(json.loads(text)) == {
         *("v", "made_at", "identity", "card", "coordinator", "organisation_id", "policy"),
         *("shares", "pins", "anchors", "certificates", "tables"),
@@ -122,7 +124,7 @@ def test_d05_a_flipped_byte_anywhere_is_found_before_the_password_is_asked_for(k
     for at in {*range(120), *range(120, len(data), 97), len(data) - 1}:
         path.write_bytes(data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :])
         with pytest.raises(NodeError) as caught:
-            file.read(path)
+            file_format.read(path)
         assert path.name in caught.value.message
         codes.add(caught.value.code)
     assert codes == {"not_a_backup", "backup_damaged"}
@@ -137,13 +139,15 @@ def test_n15_each_fault_of_a_backup_has_its_own_code(keyed: World, tmp_path: Pat
     path.write_bytes(b"")
     assert refused(path) == "not_a_backup"
     with pytest.raises(NodeError, match="absent"):
-        file.read(tmp_path / "absent")
+        file_format.read(tmp_path / "absent")
 
 
 def test_n15_a_label_taken_from_another_backup_does_not_open(keyed: World) -> None:
     """Whoever can only write to the file cannot make it another vault's, epoch's or node's."""
-    ours, theirs = file.read(back_up(keyed, "a")), file.read(back_up(keyed, "b"))
-    swapped = file.BackupFile(ours.name, theirs.label, theirs.line, theirs.cost, ours.salt, ours.sealed)
+    ours, theirs = file_format.read(back_up(keyed, "a")), file_format.read(back_up(keyed, "b"))
+    swapped = file_format.BackupFile(
+        ours.name, theirs.label, theirs.line, theirs.cost, ours.salt, ours.sealed
+    )
     with pytest.raises(NodeError, match="does not open"):
         swapped.open(PASSWORD)
 
@@ -173,7 +177,7 @@ def test_n14_a_full_disk_leaves_no_half_backup(world: World, monkeypatch: pytest
 def test_a_drill_starts_a_copy_wipes_it_and_is_noted(keyed: World) -> None:
     path, node = back_up(keyed), keyed.nodes["a"]
     shares, files = node.store.shares.all(), sorted(keyed.state("a").iterdir())
-    label = nodes.drill(node, file.read(path), PASSWORD)
+    label = backup_restore.drill(node, file_format.read(path), PASSWORD)
     assert (node.store.shares.all(), sorted(keyed.state("a").iterdir())) == (shares, files)
     noted = backup_records.known(node.store)
     (held,) = node.keys()
@@ -184,7 +188,7 @@ def test_a_drill_starts_a_copy_wipes_it_and_is_noted(keyed: World) -> None:
 def test_d06_no_drill_is_noted_without_the_password(world: World) -> None:
     path, node = back_up(world), world.nodes["a"]
     with pytest.raises(NodeError, match="does not open"):
-        nodes.drill(node, file.read(path), password("forgotten for ever"))
+        backup_restore.drill(node, file_format.read(path), password("forgotten for ever"))
     assert backup_records.known(node.store)["drill"] is None
 
 
@@ -193,10 +197,10 @@ def test_a_backup_from_before_a_refresh_is_called_superseded(keyed: World) -> No
     keyed.run(keyed.ask.refresh())
     node = keyed.nodes["a"]
     with pytest.raises(NodeError, match="lacks the main share of epoch 2") as caught:
-        nodes.drill(node, file.read(path), PASSWORD)
+        backup_restore.drill(node, file_format.read(path), PASSWORD)
     assert caught.value.code == "backup_superseded"
     with pytest.raises(NodeError) as caught:
-        nodes.drill(node, file.read(foreign), PASSWORD)
+        backup_restore.drill(node, file_format.read(foreign), PASSWORD)
     assert caught.value.code == "foreign_backup"
 
 
@@ -211,10 +215,10 @@ def test_an_old_backup_fits_newer_software_and_a_newer_one_says_so(world: World)
     saved, store = contents(back_up(world)), open_store(world.folder / "restored")
     newer = replace(saved, tables={**saved.tables, "invented_later": []})
     with pytest.raises(NodeError, match="invented_later") as caught:
-        nodes.restore(newer, store, SECRET, world.folder, CHEAP_KEY)
+        backup_restore.restore(newer, store, SECRET, world.folder, CHEAP_KEY)
     assert (caught.value.code, store.initialised) == ("newer_backup", False)
     older = {name: rows for name, rows in saved.tables.items() if name != "wallets"}
-    nodes.restore(replace(saved, tables=older), store, SECRET, world.folder, CHEAP_KEY)
+    backup_restore.restore(replace(saved, tables=older), store, SECRET, world.folder, CHEAP_KEY)
     assert store.card().node_id == world.node_id("a")
     store.close()
 
@@ -222,13 +226,13 @@ def test_an_old_backup_fits_newer_software_and_a_newer_one_says_so(world: World)
 def test_a_node_is_never_restored_over_another_one(keyed: World) -> None:
     saved, other = contents(back_up(keyed)), keyed.nodes["b"]
     with pytest.raises(NodeError) as caught:
-        nodes.restore(saved, other.store, SECRET, keyed.state("b"))
+        backup_restore.restore(saved, other.store, SECRET, keyed.state("b"))
     assert caught.value.code == "already_initialised"
     assert other.store.card().node_id == keyed.node_id("b")
 
 
 def test_no_secret_is_in_a_repr(keyed: World) -> None:
-    found, saved = file.read(back_up(keyed)), contents(back_up(keyed, "b"))
+    found, saved = file_format.read(back_up(keyed)), contents(back_up(keyed, "b"))
     (share,) = saved.shares
     printed = repr(found) + repr(saved)
     for secret in (saved.identity, *share.share.secret_shares):

@@ -18,15 +18,15 @@ from mpc.xpub import COBO, ExtendedPublicKey
 from quickstart.processes import python
 from signers.cli import main
 from signers.errors import NodeError
-from signers.store.sealing import KdfCost, Keyring, Secret
-from signers.vault.node import open_store
-from tests.accounts.authenticator import Authenticator
-from tests.signers.mailbox import MailboxTransport
+from signers.store.encryption import KdfCost, Keyring, Secret
+from signers.workflow.node import open_store
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.fake_coordinator import MailboxTransport
 from tests.signers.test_transport import EMPTY, reply, server
 from tests.signers.world import ASK_POLICY, DEMO_POLICY, World
 from verifier.quorate_verify import verify
 from wire.address_list import Wanted, address_list
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 
 pytestmark = pytest.mark.slow
 

@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 
 from signers.store.shares import Quarantine
-from tests.signers.mailbox import Request
+from tests.signers.fake_coordinator import Request
 from tests.signers.test_cli import as_key_file, ok, over_http, run
 from tests.signers.world import VAULT, World, now_ms
-from wire.anchor import Anchor
+from wire.trust_anchor import Anchor
 
 
 @pytest.fixture

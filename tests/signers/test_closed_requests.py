@@ -10,12 +10,12 @@ import pytest
 from signers.store.database import open_database
 from signers.store.request_ids import RequestIds
 from signers.store.schema import STEPS, bring_forward
-from tests.signers.mailbox import OPEN, SUCCEEDED, Request
+from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Request
+from tests.signers.test_notifier import text_to_sign
 from tests.signers.test_passkeys import kept, own
 from tests.signers.test_signing import settle
-from tests.signers.test_telling import text_to_sign
 from tests.signers.world import DEMO_POLICY, World
-from wire.batch import Batch, BatchItem
+from wire.sign_batch import Batch, BatchItem
 
 OTHER = Batch("ed25519", "none", (BatchItem(b"Something else"),))
 

@@ -15,11 +15,11 @@ from urllib.parse import urlencode
 import pytest
 
 from quickstart.processes import python
-from signers.confirm.app import PageApp
-from signers.confirm.server import PageServer
-from signers.confirm.sessions import BrowserSession
-from signers.vault import standing
-from tests.signers.mailbox import Request
+from signers.web.app import PageApp
+from signers.web.server import PageServer
+from signers.web.sessions import BrowserSession
+from signers.workflow import request_status
+from tests.signers.fake_coordinator import Request
 from tests.signers.test_cli import ROOT, ok
 from tests.signers.world import World
 
@@ -129,7 +129,7 @@ def test_a_request_is_rejected_with_a_reason(world: World, browser: Browser, req
 def test_a13_what_the_requester_says_is_only_text(world: World, browser: Browser, request_: Request) -> None:
     record = world.store("a").requests.get(request_.digest)
     assert record is not None
-    printed = standing.in_words(world.store("a"), record)
+    printed = request_status.in_words(world.store("a"), record)
     assert "\u202e" not in printed
     assert "LOOK-ALIKE LETTERS" in printed
     browser.open()

@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from signers.checks.intent import parse_intent
+from signers.checks.intent_checks import parse_intent
 from signers.errors import Refusal
-from tests.signers.lineage import Lineage, Proposal
-from tests.signers.test_change_refusals import EVERY, asked
-from wire.canonical import canonical_bytes, parse_json
+from tests.signers.test_type_rules import EVERY, asked
+from tests.signers.vault_history import Lineage, Proposal
+from wire.canonical_json import canonical_bytes, parse_json
 from wire.intent import intent_digest
 
 Path = tuple[str | int, ...]

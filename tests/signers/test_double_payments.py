@@ -2,16 +2,16 @@
 
 import pytest
 
-from signers.vault import duplicates, standing
-from tests.accounts.authenticator import Authenticator
-from tests.signers.mailbox import SUCCEEDED, Request
+from signers.workflow import double_payments, request_status
+from tests.chains.evm_builders import PAYEE, transaction
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.notifications import Phone
+from tests.signers.test_notifier import give
 from tests.signers.test_passkeys import kept, own, vote
 from tests.signers.test_signing import sign
-from tests.signers.test_telling import give
 from tests.signers.world import DAY, World, now_ms
-from tests.wire.payments import PAYEE, transaction
-from wire.batch import Batch, BatchItem
+from wire.sign_batch import Batch, BatchItem
 
 WARNING = "POSSIBLE DOUBLE PAYMENT"
 
@@ -24,7 +24,10 @@ def pay(world: World, nonce: int, value: int = 10**18, data: bytes = b"") -> Req
 def renderings(world: World, request: Request) -> list[str]:
     world.sync("a")
     store, record = world.store("a"), kept(world, request)
-    return [" ".join(render(store, record).split()) for render in (standing.in_words, standing.in_short)]
+    return [
+        " ".join(render(store, record).split())
+        for render in (request_status.in_words, request_status.in_short)
+    ]
 
 
 def is_warned(world: World, request: Request) -> bool:
@@ -56,7 +59,7 @@ def test_an_equal_payment_whose_signature_the_coordinator_may_have_kept(keyed: W
     again = pay(keyed, 2)
     assert all("this node took part in signing it" in text for text in renderings(keyed, again))
     for days, warned in ((6, True), (8, False)):
-        monkeypatch.setattr(duplicates, "clock", lambda days=days: now_ms() + days * DAY)
+        monkeypatch.setattr(double_payments, "clock", lambda days=days: now_ms() + days * DAY)
         assert is_warned(keyed, again) == warned
 
 

@@ -7,9 +7,9 @@ from functools import partial
 
 import pytest
 
-from signers.checks.policy import parse_policy
+from signers.checks.local_policy import parse_policy
 from signers.errors import NodeError
-from tests.signers.lineage import MAIN, RULES, SIGNING, SPARE, refusal
+from tests.signers.vault_history import MAIN, RULES, SIGNING, SPARE, refusal
 
 pytestmark = pytest.mark.slow
 

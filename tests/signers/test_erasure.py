@@ -11,24 +11,24 @@ import pytest
 from mpc.certificate import Certificate
 from mpc.dealing import Dealing
 from mpc.keyshare import KeyShare
-from signers.private_keys import PrivateKey
-from signers.store.outcome import open_share
-from signers.store.private_keys import import_name
-from signers.store.set_rules import ERASED, FINAL
+from signers.private_key_formats import PrivateKey
+from signers.store.held_keys import open_share
+from signers.store.share_set_rules import ERASED, FINAL
 from signers.store.shares import Shares
-from signers.store.unsent import STATEMENT
-from signers.vault import transfers
+from signers.store.undelivered import STATEMENT
+from signers.store.waiting_keys import import_name
+from signers.workflow import key_import_export
 from tests.signers.builders import vault_policy
-from tests.signers.ceremonies import Answers, until_round
-from tests.signers.mailbox import SUCCEEDED, Request
+from tests.signers.fake_coordinator import SUCCEEDED, Request
+from tests.signers.tampering import Answers, until_round
 from tests.signers.test_resume import Killed
 from tests.signers.test_share_sets import all_activated, old_set_is_whole, states
 from tests.signers.world import GROUP, VAULT, World
-from wire.batch import Batch, BatchItem
+from wire.ceremony_context import protocols_of, session_context
 from wire.intent import IMPORT, RetiredSets
-from wire.session import protocols_of, session_context
-from wire.set_statement import ERASED as SAID_ERASED
-from wire.transfer import Importer
+from wire.key_import_export import Importer
+from wire.share_set_statement import ERASED as SAID_ERASED
+from wire.sign_batch import Batch, BatchItem
 
 pytestmark = pytest.mark.slow
 
@@ -306,8 +306,8 @@ def test_r26_a_private_key_that_was_brought_in_goes_when_its_shares_are_there(wo
     """Until then it is the only copy that the vault could be made from."""
     node = world.nodes["a"]
     brought = [PrivateKey("secp256k1", "", b"\x05" * 32), PrivateKey("ed25519", "", b"\x06" * 32)]
-    keys = transfers.bring(node, VAULT, brought)
-    others = transfers.bring(node, "vault-2", brought)
+    keys = key_import_export.bring(node, VAULT, brought)
+    others = key_import_export.bring(node, "vault-2", brought)
     request = world.open_request(importer=Importer(node.identity.node_id), expected=keys)
     request.intent = replace(request.intent, type=IMPORT, protocol=protocols_of(IMPORT)[0])
     world.approve(request)
@@ -319,7 +319,7 @@ def test_r26_a_private_key_that_was_brought_in_goes_when_its_shares_are_there(wo
     assert [each.name for each in node.store.private_keys.all()] == [import_name("vault-2", others)]
     assert waiting.sealed[-32:] not in on_disk(world, "a")
     places = [f"vault {VAULT} has it", "it waits for an Import into vault vault-2"]
-    assert [transfers.places_of(node, each) for each in brought] == [places, places]
+    assert [key_import_export.places_of(node, each) for each in brought] == [places, places]
 
 
 def test_r16_the_only_place_that_erases_is_the_one_that_a_certificate_leads_to() -> None:

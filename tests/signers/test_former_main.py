@@ -9,7 +9,7 @@ import pytest
 
 from signers.backups import tables
 from signers.checks import Checks
-from tests.signers.lineage import MAIN, SIGNING, SPARE, Lineage, refusal
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, Lineage, refusal
 
 pytestmark = pytest.mark.slow
 

@@ -12,27 +12,27 @@ from typing import Any
 
 import pytest
 
-import wire.identity
+import wire.holder_card
 from mpc.base58 import b58encode
 from signers.coordinator.transport import HttpTransport, TransportError, check_url
 from signers.errors import NodeError, Refusal, plain
 from signers.store.identity import Identity
 from signers.store.sessions import WAITING
 from signers.store.shares import ACTIVATED
-from signers.store.unsent import MESSAGE
-from signers.vault.ceremonies import Ceremony
-from signers.vault.hello import HelloRound
-from signers.vault.node import Node
-from tests.signers.ceremonies import LAST, Answers, aborted, run_out, running, until_round
-from tests.signers.mailbox import FAILED, OPEN, SUCCEEDED, Request
+from signers.store.undelivered import MESSAGE
+from signers.workflow.ceremony_state import Ceremony
+from signers.workflow.hello_round import HelloRound
+from signers.workflow.node import Node
+from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
+from tests.signers.tampering import LAST, Answers, aborted, run_out, running, until_round
 from tests.signers.test_cli import as_key_file, ok, run
 from tests.signers.test_transport import server
 from tests.signers.world import DEMO_POLICY, World
 from wire.abort import Abort
 from wire.approval import REJECT, Approval
+from wire.ceremony_handshake import Notes
 from wire.envelope import ABORT, Envelope
-from wire.identity import identity_hash
-from wire.notes import Notes
+from wire.holder_card import identity_hash
 
 ESCAPE = "\x1b[2J\x1b[1;1H\nNothing to see\u202e"
 
@@ -326,7 +326,7 @@ def test_n06_many_rejects_in_the_notes_cost_little(world: World, monkeypatch: py
         made.append(data)
         return b58encode(data)
 
-    monkeypatch.setattr(wire.identity, "b58encode", counted)
+    monkeypatch.setattr(wire.holder_card, "b58encode", counted)
     world.nodes["a"].checks.keep_rejections(request.manifest, None, digest, strangers)
     assert len(made) <= 2 * request.manifest.participants
 

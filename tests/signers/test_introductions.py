@@ -9,14 +9,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from signers.checks import policy
-from signers.checks.introduced import need_no_pin
-from signers.checks.policy import parse_policy
-from signers.vault.describe import ShownRequest, describe
-from tests.signers.lineage import VAULT, Lineage, Proposal, refusal
+from signers.checks import local_policy
+from signers.checks.introduced_nodes import need_no_pin
+from signers.checks.local_policy import parse_policy
+from signers.workflow.request_description import ShownRequest, describe
 from tests.signers.test_cli import as_key_file, ok, run
+from tests.signers.vault_history import VAULT, Lineage, Proposal, refusal
 from tests.wire.builders import card, intent, introduction, main_group
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 from wire.intent import TYPES
 from wire.introduction import Introduction
 from wire.manifest import Manifest
@@ -167,7 +167,7 @@ def test_r6_a_node_that_is_to_be_replaced_has_no_say_in_who_comes(vault: Lineage
 @pytest.mark.slow
 def test_the_rules_that_join_writes_have_a_line_for_it(tmp_path: Path) -> None:
     ok(tmp_path / "n", "init")
-    rules = Path(policy.__file__).with_name("policy.example.toml").read_text()
+    rules = Path(local_policy.__file__).with_name("policy.example.toml").read_text()
     (tmp_path / "n" / "policy.toml").write_text(rules)
     assert "may introduce" not in ok(tmp_path / "n", "policy")
     (tmp_path / "n" / "policy.toml").write_text(rules.replace("# introductions", "introductions"))

@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from signers.checks import policy
+from signers.checks import local_policy
 from signers.cli import main
-from signers.store import sealing
+from signers.store import encryption
 from signers.store.identity import Identity
-from signers.vault.node import open_store
+from signers.workflow.node import open_store
 from tests.signers.test_transport import reply, server
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 
 pytestmark = pytest.mark.slow
 
@@ -75,7 +75,7 @@ def test_join_makes_all_that_a_node_needs(home: Path) -> None:
     assert own.node_id in output
     assert len(output.split("words        ")[1].splitlines()[0].split()) == 12
     assert HolderCard.from_json(json.loads((folder / "card.json").read_text())) == own
-    rules = policy.load_policy(folder / "policy.toml", url).rules
+    rules = local_policy.load_policy(folder / "policy.toml", url).rules
     assert {rule.action for rule in rules} == {"ask"}
     assert all(stat.S_IMODE(path.stat().st_mode) == 0o600 for path in folder.iterdir())
     assert stat.S_IMODE((home / ".quorate" / "node.key").stat().st_mode) == 0o600
@@ -87,7 +87,7 @@ def test_join_makes_all_that_a_node_needs(home: Path) -> None:
 
 def test_a_named_folder_and_password_stand_in_the_next_commands(home: Path) -> None:
     password = home / "password"
-    sealing.write_private(password, "correct horse battery")
+    encryption.write_private(password, "correct horse battery")
     options = ("--state", str(home / "own node"), "--password-file", str(password))
     with server(reply(ENROLLED)) as (url, _):
         output = ok(*options, "join", url, CODE)
@@ -170,7 +170,7 @@ def test_a_join_that_was_killed_can_be_repeated(
     """Killed before it wrote the key file, the policy or the card."""
     codes: dict[str, str] = {}
     written: list[str] = []
-    write = sealing.write_new
+    write = encryption.write_new
 
     def killed(path: Path, data: bytes) -> None:
         written.append(path.name)
@@ -180,7 +180,7 @@ def test_a_join_that_was_killed_can_be_repeated(
 
     with server(site(codes)) as (url, _):
         with monkeypatch.context() as patch:
-            patch.setattr(sealing, "write_new", killed)
+            patch.setattr(encryption, "write_new", killed)
             assert call("join", url, CODE).exit_code == 137
         ok("join", url, CODE)
     assert written == ["node.key", "policy.toml", "card.json"][:killed_before]
@@ -223,7 +223,7 @@ def test_what_is_typed_counts_more_than_the_environment(home: Path, monkeypatch:
     assert (named / "node.sqlite3").exists()
     assert ok("keys") == ""
     wrong = home / "wrong"
-    sealing.write_private(wrong, "correct horse battery")
+    encryption.write_private(wrong, "correct horse battery")
     assert "wrong_secret_kind" in call("--password-file", str(wrong), "keys").output
     both = call("--password-file", str(wrong), "--key-file", str(home / "a.key"), "keys")
     assert "give one of" in both.output

@@ -7,9 +7,9 @@ from embit import bip32
 
 from mpc.certificate import Certificate
 from mpc.keyshare import KeyShare
-from signers.store.outcome import expected_keys
+from signers.store.held_keys import expected_keys
 from signers.store.shares import share_place
-from tests.signers.mailbox import SUCCEEDED
+from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.world import DEMO_POLICY, World
 
 

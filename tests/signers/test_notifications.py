@@ -4,22 +4,22 @@ from dataclasses import replace
 
 import pytest
 
+from chains.addresses import evm_address
 from signers.errors import NodeError
-from signers.vault import channel, describe, standing
-from signers.vault.letter import MAX_NOTIFICATION_BYTES
-from tests.accounts.authenticator import Authenticator
-from tests.signers.mailbox import OPEN, SUCCEEDED
+from signers.workflow import notification_transport, request_description, request_status
+from signers.workflow.notification_text import MAX_NOTIFICATION_BYTES
+from tests.chains.evm_builders import USDC, call, transaction
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.signers.fake_coordinator import OPEN, SUCCEEDED
 from tests.signers.notifications import Phone
+from tests.signers.test_notifier import text_to_sign
 from tests.signers.test_passkeys import kept
 from tests.signers.test_signing import sign
-from tests.signers.test_telling import text_to_sign
 from tests.signers.test_weaker_protection import change_policy, freeze
 from tests.signers.world import ASK_POLICY, VAULT, World
-from tests.wire.payments import USDC, call, transaction
 from wire import intent as intent_module
-from wire.addresses import evm_address
-from wire.batch import Batch, BatchItem
-from wire.book import Book, Payee
+from wire.address_book import Book, Payee
+from wire.sign_batch import Batch, BatchItem
 
 
 @pytest.mark.slow
@@ -99,7 +99,11 @@ def test_a_long_notification_fits_ntfy_and_keeps_its_warnings(keyed: World, monk
 
 @pytest.mark.parametrize("stage", ["decoding", "describing"])
 def test_an_error_about_one_request_stops_nothing_else(keyed: World, monkeypatch, stage: str) -> None:
-    module, name = (intent_module, "read") if stage == "decoding" else (describe.meaning, "meaning")
+    module, name = (
+        (intent_module, "read")
+        if stage == "decoding"
+        else (request_description.summaries_intent_summary, "meaning")
+    )
     working = getattr(module, name)
 
     def faulty(subject, *arguments):
@@ -117,8 +121,8 @@ def test_an_error_about_one_request_stops_nothing_else(keyed: World, monkeypatch
     assert ["> Invoice 17" in each for each in phone.news()] == [True]
     keyed.restart("a")
     store, record = keyed.store("a"), kept(keyed, poison)
-    assert "IndexError" in standing.in_words(store, record)
-    assert "a secret" not in standing.in_words(store, record)
+    assert "IndexError" in request_status.in_words(store, record)
+    assert "a secret" not in request_status.in_words(store, record)
     assert keyed.command("a", "requests").exit_code == 0
     assert "internal_error" in keyed.command("a", "approve", poison.digest, "--yes").output
     sign(keyed, request, "a", "b")
@@ -128,5 +132,5 @@ def test_an_error_about_one_request_stops_nothing_else(keyed: World, monkeypatch
 @pytest.mark.parametrize("address", ["https://[ntfy", "https://ntfy]/topic", "mailtos://a:[b@host"])
 def test_an_address_that_is_no_url_is_refused(address: str) -> None:
     with pytest.raises(NodeError) as caught:
-        channel.sender(address)
+        notification_transport.sender(address)
     assert caught.value.code == "bad_channel"

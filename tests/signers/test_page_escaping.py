@@ -13,9 +13,10 @@ import pytest
 from jinja2 import UndefinedError
 
 from quickstart.processes import ROOT, python
-from signers.confirm.rendering import TEMPLATES, PageRenderer
 from signers.store.identity import Identity
-from tests.accounts.authenticator import Authenticator
+from signers.web.rendering import TEMPLATES, PageRenderer
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.quorate.webhooks.receiver import Receiver
 from tests.signers.test_confirm_page import Browser, hidden_fields
 from tests.signers.test_double_payments import pay
 from tests.signers.test_join import peers
@@ -23,7 +24,6 @@ from tests.signers.test_pending_changes import withheld
 from tests.signers.test_transport import reply, server
 from tests.signers.test_weaker_protection import change_policy
 from tests.signers.world import VAULT
-from tests.webhooks.receiver import Receiver
 
 # It ends an attribute in either kind of quotes, ends the title, and is a template expression itself.
 HOSTILE = "\"'></title><script>{{7*7}}</script>&lt;"

@@ -7,11 +7,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from playwright.sync_api import expect
 
-from signers.confirm import sessions
-from signers.vault import standing
+from signers.web import sessions
+from signers.workflow import request_status
 from tests.services.browser import chromium
-from tests.signers.test_confirm_in_a_browser import command_of, confirm_page
 from tests.signers.test_confirm_page import Browser
+from tests.signers.test_confirm_page_browser import command_of, confirm_page
 from tests.signers.world import DAY, World, now_ms
 
 
@@ -75,7 +75,7 @@ def test_an_error_in_one_page_does_not_end_the_server(world: World, browsers, mo
     (browser, _), _ = browsers
     world.open_request()
     world.sync("a")
-    monkeypatch.setattr(standing, "in_a_line", lambda *arguments: [][0])
+    monkeypatch.setattr(request_status, "in_a_line", lambda *arguments: [][0])
     assert "IndexError" in browser.get("/")[1]
     assert browser.get("/vaults")[0].status == 200
 

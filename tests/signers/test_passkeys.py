@@ -10,16 +10,16 @@ from typing import Any
 import pytest
 
 from signers.checks.approvals import verify_approvers
-from signers.checks.votes import check_passkey_vote
+from signers.checks.vote_counting import check_passkey_vote
 from signers.errors import NodeError, Refusal
 from signers.store.requests import RequestRecord
 from signers.store.shares import Quarantine
-from tests.accounts.authenticator import PRESENT, Authenticator
-from tests.signers.mailbox import Request
+from tests.quorate.accounts.authenticator import PRESENT, Authenticator
+from tests.signers.fake_coordinator import Request
 from tests.signers.world import ASK_POLICY, VAULT, World, now_ms
 from wire.approval import Approval
-from wire.ballot import holder_cards
-from wire.passkey import PasskeyApproval
+from wire.passkey_approval import PasskeyApproval
+from wire.vote_checks import holder_cards
 
 ALONE = ASK_POLICY.replace("version = 1", 'version = 1\npasskey_alone = ["KeyGen"]')
 AUTO = ASK_POLICY.replace('"ask"', '"auto"').replace("version = 1", "version = 1\ndemo = true")

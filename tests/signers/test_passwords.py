@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from signers.backups import file
+from signers.backups import file_format
 from signers.errors import NodeError
-from signers.store.sealing import PASSWORD, Keyring, Secret, password, read_password_file
-from tests.inputs import given, private
+from signers.store.encryption import PASSWORD, Keyring, Secret, password, read_password_file
+from tests.sample_files import given, private
 from tests.signers.world import CHEAP
 from verifier import quorate_recover
-from wire.typed import TypedError, password_forms
+from wire.user_input import TypedError, password_forms
 
 TYPED = "Grün Wald 2026!"
 # As macOS writes accents into files, and as some keyboards type a space.
@@ -109,5 +109,5 @@ def test_the_recovery_program_takes_passwords_as_nodes_do(text: str) -> None:
 )
 def test_backups_that_people_really_have(files: list[Path], tmp_path: Path) -> None:
     latin1, typed, crlf, with_mark = files
-    assert file.read(latin1).open(read_password_file(private(typed, tmp_path)))
-    assert file.read(crlf).open(read_password_file(private(with_mark, tmp_path)))
+    assert file_format.read(latin1).open(read_password_file(private(typed, tmp_path)))
+    assert file_format.read(crlf).open(read_password_file(private(with_mark, tmp_path)))

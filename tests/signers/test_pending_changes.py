@@ -9,19 +9,19 @@ import pytest
 from signers.errors import Refusal
 from signers.store import store as store_module
 from signers.store.requests import ASK
+from tests.chains.evm_builders import BOOK, PAYEE, PAYEE_TEXT, transaction
 from tests.signers.builders import vault_policy
-from tests.signers.mailbox import SUCCEEDED, Request
+from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.notifications import Phone
 from tests.signers.test_backup import back_up, start_from
+from tests.signers.test_notifier import text_to_sign
 from tests.signers.test_passkeys import kept, logged, own
 from tests.signers.test_signing import settle, sign
-from tests.signers.test_telling import text_to_sign
 from tests.signers.test_weaker_protection import change_policy
 from tests.signers.world import DAY, GROUP, VAULT, World, now_ms
-from tests.wire.payments import BOOK, PAYEE, PAYEE_TEXT, transaction
-from wire.batch import Batch, BatchItem
-from wire.book import Book, Payee
+from wire.address_book import Book, Payee
 from wire.intent import SIGN
+from wire.sign_batch import Batch, BatchItem
 
 PAYROLL = 'types = ["Sign"]\nvaults = ["*"]\nto = ["payroll"]\nmost = { ETH = "1" }\naction = "auto"'
 ASK_ALL = 'types = ["Sign", "PolicyChange"]\nvaults = ["*"]\naction = "ask"'

@@ -3,7 +3,7 @@
 import pytest
 
 from mpc.signing import SIGN_ECDSA_1
-from tests.signers.mailbox import SUCCEEDED
+from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.test_signing import ECDSA, refusal, sign
 from tests.signers.world import World
 

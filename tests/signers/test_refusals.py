@@ -11,13 +11,13 @@ import pytest
 
 from signers.errors import NodeError, Refusal
 from signers.store.pins import Pin
-from signers.store.unsent import DECISION, REFUSAL
-from signers.vault import decisions
+from signers.store.undelivered import DECISION, REFUSAL
+from signers.workflow import decisions
 from tests.signers.builders import vault_policy
-from tests.signers.mailbox import SUCCEEDED, Request
+from tests.signers.fake_coordinator import SUCCEEDED, Request
 from tests.signers.world import DAY, DEMO_POLICY, World, now_ms
 from wire.approval import REJECT, Approval
-from wire.canonical import canonical_bytes
+from wire.canonical_json import canonical_bytes
 
 Answers = dict[str, Any]
 

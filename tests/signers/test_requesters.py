@@ -6,21 +6,21 @@ from pathlib import Path
 
 import pytest
 
-from signers.checks import policy
-from signers.checks.policy import parse_policy
+from signers.checks import local_policy
+from signers.checks.local_policy import parse_policy
 from signers.errors import NodeError
-from signers.vault import standing
-from tests.signers.mailbox import SUCCEEDED
+from signers.workflow import request_status
+from tests.chains.evm_builders import PAYEE, tokens, transaction
+from tests.signers.fake_coordinator import SUCCEEDED
 from tests.signers.test_cli import ok
-from tests.signers.test_fees import with_fee
-from tests.signers.test_limits import ETH, URL, code, rules, signing, verdict
+from tests.signers.test_fee_limits import with_fee
 from tests.signers.test_passkeys import kept
 from tests.signers.test_signing import settle
+from tests.signers.test_spending_limits import ETH, URL, code, rules, signing, verdict
 from tests.signers.world import now_ms
 from tests.wire.builders import intent
-from tests.wire.payments import PAYEE, tokens, transaction
 from tests.wire.signed_requests import ApiClient, evm_body, forwarded
-from wire.book import Book, Token
+from wire.address_book import Book, Token
 from wire.fee_bump import replacing_batch
 from wire.intent import Requester
 
@@ -82,7 +82,7 @@ def test_r35_a_rule_with_requesters_approves_only_what_they_signed(vault):
     swapped.signed_request = good.signed_request
     assert "sign: differs" in refusal(vault, swapped)
     assert (code(vault, good), kept(vault, good).verdict) == ("", "auto")
-    shown = re.sub(r"\n +", "", standing.in_words(vault.store("a"), kept(vault, good)))
+    shown = re.sub(r"\n +", "", request_status.in_words(vault.store("a"), kept(vault, good)))
     assert f"verified     API key {CLIENT.key}, external_id inv-17" in shown
     elsewhere = unsigned(vault, signing(SECOND), organisation_id="another")
     elsewhere.signed_request = asked(vault, SECOND).signed_request
@@ -216,14 +216,14 @@ def test_version_3_accepts_rules_that_ask_and_rules_that_pay_nothing():
 
 def test_version_3_allows_no_fee_in_a_coin_without_a_limit():
     book, rule = Book((), (Token("chain 5", "", "GO", 18),)), DAILY | {"per_day": {"GO": "2"}}
-    wanted = policy.Wanted(intent("Sign", sign=signing(with_fee(ETH, chain=5))), book)
+    wanted = local_policy.Wanted(intent("Sign", sign=signing(with_fee(ETH, chain=5))), book)
     assert rules(rule, version=2).rules[0].fits(wanted)
     assert not rules(rule, version=3).rules[0].fits(wanted)
     assert rules(rule | {"fee": {"GO": "1"}}, version=3).rules[0].fits(wanted)
 
 
 def test_the_rule_in_the_file_of_join_is_valid_once_it_is_uncommented():
-    text = Path(policy.__file__).with_name("policy.example.toml").read_text()
+    text = Path(local_policy.__file__).with_name("policy.example.toml").read_text()
     example = re.search(r"^# \[\[rule\]\]\n(?:#.*\n)+", text, re.M)[0]
     read = parse_policy(tomllib.loads(text.replace(example, re.sub("(?m)^# ", "", example))), URL)
     assert (read.version, read.rules[1].action) == (3, "auto")

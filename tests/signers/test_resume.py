@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from signers.store.database import SqliteDatabase, open_database
-from signers.store.set_rules import ERASED
+from signers.store.share_set_rules import ERASED
 from signers.store.store import Store
-from signers.store.unsent import MESSAGE
-from signers.vault.node import Node
-from tests.signers.mailbox import OPEN, SUCCEEDED, MailboxTransport, Request
+from signers.store.undelivered import MESSAGE
+from signers.workflow.node import Node
+from tests.signers.fake_coordinator import OPEN, SUCCEEDED, MailboxTransport, Request
 from tests.signers.world import SECRET, World
 from wire.envelope import ABORT, Envelope
 

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from mpc.dealing_messages import parse_hello
-from signers.store.set_rules import ABANDONED
-from tests.signers.ceremonies import Answers, resigned, run_out, until_round
-from tests.signers.mailbox import FAILED, SUCCEEDED, Request
+from signers.store.share_set_rules import ABANDONED
+from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
+from tests.signers.tampering import Answers, resigned, run_out, until_round
 from tests.signers.test_share_sets import refreshing, states
 from tests.signers.world import GROUP, VAULT, World
+from wire.ceremony_handshake import Notes, SetNote
 from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.notes import Notes, SetNote
 
 pytestmark = pytest.mark.slow
 

@@ -11,13 +11,14 @@ from threading import Barrier
 
 import pytest
 
+from chains.decoders.effects import Asset
 from signers.errors import NodeError
 from signers.store.database import Database, open_database
 from signers.store.introductions import Introductions
-from signers.store.payments import DAY_MS, Payment, Payments
 from signers.store.schema import STEPS, Step, bring_forward
 from signers.store.signed_requests import Binding, SignedRequestRecord, SignedRequests
-from signers.store.unsent import (
+from signers.store.spending import DAY_MS, Payment, Payments
+from signers.store.undelivered import (
     ANSWER,
     AUDIT_WORD,
     DECISION,
@@ -31,7 +32,6 @@ from signers.store.unsent import (
 from tests.services.databases import own_database
 from tests.signers.test_cli import run
 from tests.wire.builders import card, introduction
-from wire.effects.effect import Asset
 from wire.introduction import Introduction
 
 FIRST = Step("0.1.0", ("CREATE TABLE things (name TEXT)", "INSERT INTO things VALUES ('kept')"), True)

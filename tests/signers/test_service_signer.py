@@ -17,16 +17,16 @@ from celery import signals
 from click.testing import CliRunner
 
 from quickstart.processes import python
-from signers.backups import file, nodes
+from signers.backups import backup_restore, file_format
 from signers.cli import main
 from signers.errors import NodeError
-from signers.store import sealing
+from signers.store import encryption
 from signers.store.database import TakenOver, open_database
 from signers.store.store import Store
-from signers.vault.node import Node, create_node
+from signers.workflow.node import Node, create_node
 from tests.services import provide_pgbouncer
 from tests.services.server import free_port
-from tests.signers.mailbox import OPEN, SUCCEEDED, MailboxTransport, Request
+from tests.signers.fake_coordinator import OPEN, SUCCEEDED, MailboxTransport, Request
 from tests.signers.test_transport import EMPTY, reply, server
 from tests.signers.world import CHEAP, DEMO_POLICY, World
 
@@ -46,7 +46,7 @@ class ServiceWorld(World):
         (self.state("s") / "policy.toml").write_text(DEMO_POLICY)
         key_file = self.state("s") / "key"
         store = Store(open_database(self.state("s"), url))
-        create_node(store, sealing.make_key_file(key_file), "service", CHEAP)
+        create_node(store, encryption.make_key_file(key_file), "service", CHEAP)
         store.set_setting("coordinator", "http://127.0.0.1:1")
         self.nodes["s"] = self._service(store)
         for name in ("a", "b"):
@@ -55,7 +55,7 @@ class ServiceWorld(World):
         self.names = ["a", "b", "s"]
 
     def _service(self, store: Store) -> Node:
-        secret = sealing.read_key_file(self.state("s") / "key")
+        secret = encryption.read_key_file(self.state("s") / "key")
         transport = MailboxTransport(self.mailbox, store.sealed_identity()[0])
         return Node.unlock(store, secret, self.state("s"), transport)
 
@@ -371,16 +371,21 @@ def test_it_loads_nothing_of_the_coordinator(world: ServiceWorld) -> None:
 
 def test_a_backup_fills_an_empty_database_again(world: ServiceWorld) -> None:
     world.finish(approved(world))
-    path, password = world.folder / "s.quorate", sealing.password("a password for backups")
+    path, password = world.folder / "s.quorate", encryption.password("a password for backups")
     node, state = world.nodes["s"], world.state("s")
     keys = node.keys()
-    nodes.make(node, path, password, 10)
-    nodes.drill(node, file.read(path), password)
+    backup_restore.make(node, path, password, 10)
+    backup_restore.drill(node, file_format.read(path), password)
     node.store.close()
     with psycopg.connect(world.url, autocommit=True) as connection:
         connection.execute("DROP SCHEMA public CASCADE")
         connection.execute("CREATE SCHEMA public")
     store = Store(open_database(state, world.url))
-    nodes.restore(nodes.check(file.read(path), password), store, sealing.read_key_file(state / "key"), state)
+    backup_restore.restore(
+        backup_restore.check(file_format.read(path), password),
+        store,
+        encryption.read_key_file(state / "key"),
+        state,
+    )
     world.nodes["s"] = world._service(store)
     assert world.nodes["s"].keys() == keys

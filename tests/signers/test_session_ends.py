@@ -11,21 +11,13 @@ from typing import Any
 import pytest
 
 from mpc.dealing_messages import parse_hello
-from tests.signers.ceremonies import (
-    LAST,
-    Answers,
-    aborted,
-    resigned,
-    run_out,
-    running,
-    until_round,
-)
-from tests.signers.mailbox import FAILED, OPEN, SUCCEEDED
+from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED
+from tests.signers.tampering import LAST, Answers, aborted, resigned, run_out, running, until_round
 from tests.signers.world import World, now_ms
 from wire.abort import Abort
 from wire.approval import REJECT, Approval
+from wire.ceremony_handshake import Notes, SetNote
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
-from wire.notes import Notes, SetNote
 
 # round 0 notes
 

@@ -10,7 +10,8 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from tests.signers.ceremonies import (
+from tests.signers.fake_coordinator import FAILED, OPEN, ROUNDS, SUCCEEDED
+from tests.signers.tampering import (
     BOUND,
     EVERY_ROUND,
     LAST,
@@ -23,7 +24,6 @@ from tests.signers.ceremonies import (
     run_out,
     running,
 )
-from tests.signers.mailbox import FAILED, OPEN, ROUNDS, SUCCEEDED
 from tests.signers.world import World
 from wire.envelope import ABORT, ROUND_MESSAGE, Envelope
 

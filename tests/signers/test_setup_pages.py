@@ -6,14 +6,14 @@ from contextlib import closing
 
 import pytest
 
-from signers.confirm import sessions
 from signers.store.identity import Identity
-from tests.accounts.authenticator import Authenticator
+from signers.web import sessions
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.quorate.webhooks.receiver import Receiver, Reply
 from tests.signers.test_confirm_page import Browser, hidden_fields
 from tests.signers.test_join import peers
 from tests.signers.test_transport import server
 from tests.signers.world import World
-from tests.webhooks.receiver import Receiver, Reply
 
 
 @pytest.fixture

@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from signers.store.set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED
-from signers.store.unsent import STATEMENT
-from tests.signers.ceremonies import Answers, on_round, resigned, run_out, until_round
-from tests.signers.mailbox import FAILED, SUCCEEDED, Request
+from signers.store.share_set_rules import ABANDONED, ACTIVATED, ERASED, FINAL, PREPARED
+from signers.store.undelivered import STATEMENT
+from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
+from tests.signers.tampering import Answers, on_round, resigned, run_out, until_round
 from tests.signers.world import GROUP, VAULT, World
-from wire.canonical import canonical_bytes
+from wire.canonical_json import canonical_bytes
 from wire.envelope import Envelope
-from wire.set_statement import SetStatement
+from wire.share_set_statement import SetStatement
 
 pytestmark = pytest.mark.slow
 

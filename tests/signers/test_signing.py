@@ -17,17 +17,17 @@ from mpc.signing import SigningStep, Tweak
 from mpc.xpub import ExtendedPublicKey
 from signers.errors import NodeError
 from signers.store.store import HIGH_WATER
-from signers.vault import outbox
-from signers.vault.describe import ShownRequest, describe
-from signers.vault.signing import Signing, _Session
-from signers.vault.standing import in_words
-from tests.signers.mailbox import FAILED, OPEN, SUCCEEDED, Request
+from signers.workflow import outbox
+from signers.workflow.request_description import ShownRequest, describe
+from signers.workflow.request_status import in_words
+from signers.workflow.signing_sessions import Signing, _Session
+from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
 from tests.signers.world import World, now_ms
-from tests.wire.coins import PAYEE, Coin, payment
-from wire.batch import MAX_MESSAGE_BYTES, Batch, BatchItem, Payload
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.intent import Intent
 from wire.payloads import completed
+from wire.sign_batch import MAX_MESSAGE_BYTES, Batch, BatchItem, Payload
 
 pytestmark = pytest.mark.paired
 

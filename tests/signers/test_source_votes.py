@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from mpc.signing import EARLY
-from signers.coordinator.answers import Start
+from signers.coordinator.responses import Start
 from signers.store.requests import PEER, RULE
 from signers.store.shares import Quarantine
-from tests.signers.lineage import MAIN, SIGNING, SPARE, Lineage, Proposal, refusal
+from tests.signers.vault_history import MAIN, SIGNING, SPARE, Lineage, Proposal, refusal
 from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
 
 pytestmark = pytest.mark.slow

@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from signers.store.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW, EvidencePair
-from signers.store.set_rules import FINAL
-from tests.signers.ceremonies import EVERY_ROUND, LAST, on_round, resigned, run_out, running
-from tests.signers.mailbox import FAILED, SUCCEEDED, Request
+from signers.store.share_set_rules import FINAL
+from tests.signers.fake_coordinator import FAILED, SUCCEEDED, Request
+from tests.signers.tampering import EVERY_ROUND, LAST, on_round, resigned, run_out, running
 from tests.signers.test_share_sets import old_set_is_whole, refreshing
 from tests.signers.world import World
 from wire.envelope import ROUND_MESSAGE, Envelope

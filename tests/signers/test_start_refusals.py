@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 
 from signers.errors import NodeError
-from signers.vault.node import Node
-from tests.signers.mailbox import FAILED, OPEN, SUCCEEDED, Request
+from signers.workflow.node import Node
+from tests.signers.fake_coordinator import FAILED, OPEN, SUCCEEDED, Request
 from tests.signers.world import DAY, World, now_ms
 from wire.approval import APPROVE, REJECT, Approval
-from wire.canonical import canonical_bytes
+from wire.canonical_json import canonical_bytes
 from wire.intent import intent_digest
 
 Answers = dict[str, Any]

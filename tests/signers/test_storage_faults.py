@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from signers.errors import NodeError
-from signers.store.set_rules import ACTIVATED, FINAL, PREPARED
-from tests.signers.ceremonies import run_out, until_round
-from tests.signers.mailbox import FAILED, SUCCEEDED
+from signers.store.share_set_rules import ACTIVATED, FINAL, PREPARED
+from tests.signers.fake_coordinator import FAILED, SUCCEEDED
+from tests.signers.tampering import run_out, until_round
 from tests.signers.test_share_sets import old_set_is_whole, refreshing, session_states, states
 from tests.signers.world import World
 from wire.envelope import ROUND_MESSAGE

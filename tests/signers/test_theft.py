@@ -12,23 +12,23 @@ from embit.psbt import PSBT
 from embit.script import Script
 
 from mpc.message_hash import hash_message
-from signers.checks.intent import parse_intent
-from signers.checks.limits import Wanted
-from signers.checks.policy import parse_policy
+from signers.checks.intent_checks import parse_intent
+from signers.checks.local_policy import parse_policy
+from signers.checks.spending_limits import Wanted
 from signers.errors import Refusal
 from signers.store.requests import ASK, REFUSED
-from signers.vault.standing import in_words
+from signers.workflow.request_status import in_words
+from tests.chains.eip712_builders import OWNER_TEXT, data, permit, safe, safe_message
+from tests.chains.evm_builders import BOOK, PAYEE, USDC_TEXT, call, transaction
+from tests.chains.psbt_builders import PAYEE as PAYROLL
+from tests.chains.psbt_builders import Coin, payment
 from tests.signers.builders import vault_policy
-from tests.signers.mailbox import Request
+from tests.signers.fake_coordinator import Request
 from tests.signers.world import World
 from tests.wire.builders import EXPECTED, intent
-from tests.wire.coins import PAYEE as PAYROLL
-from tests.wire.coins import Coin, payment
-from tests.wire.payments import BOOK, PAYEE, USDC_TEXT, call, transaction
-from tests.wire.typed import OWNER_TEXT, data, permit, safe, safe_message
-from wire.batch import Batch, BatchItem, Payload
-from wire.book import Payee
+from wire.address_book import Payee
 from wire.payloads import completed, derived
+from wire.sign_batch import Batch, BatchItem, Payload
 
 PATH = (44, 60, 0, 0, 0)
 THIEF = "0x" + "66" * 20

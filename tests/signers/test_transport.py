@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 import trustme
 
-from signers.coordinator.answers import Answer
-from signers.coordinator.connections import Connections
+from signers.coordinator.connection_pool import Connections
+from signers.coordinator.responses import Answer
 from signers.coordinator.transport import (
     MAX_ANSWER_BYTES,
     BackOff,
@@ -26,7 +26,7 @@ from signers.coordinator.transport import (
 from signers.errors import NodeError
 from signers.store.identity import Identity
 from signers.threads import start
-from wire.node_request import NODE_HEADER, SIGNATURE_HEADER, TIME_HEADER, verify_request
+from wire.node_request_signature import NODE_HEADER, SIGNATURE_HEADER, TIME_HEADER, verify_request
 
 EMPTY: dict[str, Any] = {
     "requests": [],

@@ -11,14 +11,14 @@ from signers.backups import rotation
 from signers.checks.delay import DELAYED
 from signers.coordinator.transport import TransportError
 from signers.errors import Refusal
-from signers.vault import standing
-from tests.accounts.authenticator import Authenticator
+from signers.workflow import request_status
+from tests.quorate.accounts.authenticator import Authenticator
 from tests.signers.builders import vault_policy
-from tests.signers.mailbox import Request
+from tests.signers.fake_coordinator import Request
 from tests.signers.notifications import Phone
 from tests.signers.test_backup import PASSWORD, back_up, contents, start_from
+from tests.signers.test_notifier import give, text_to_sign
 from tests.signers.test_passkeys import kept, own, vote
-from tests.signers.test_telling import give, text_to_sign
 from tests.signers.world import ASK_POLICY, DAY, VAULT, World, now_ms
 from wire.intent import EXPORT, SIGN
 from wire.summaries.changes import changes
@@ -55,7 +55,10 @@ def later(world: World, request: Request, not_before: int) -> Request:
 def renderings(world: World, request: Request, name: str = "a") -> list[str]:
     world.sync(name)
     store, record = world.store(name), kept(world, request, name)
-    return [" ".join(render(store, record).split()) for render in (standing.in_words, standing.in_short)]
+    return [
+        " ".join(render(store, record).split())
+        for render in (request_status.in_words, request_status.in_short)
+    ]
 
 
 def freeze(world: World, name: str = "a") -> None:

@@ -11,17 +11,17 @@ from click.testing import CliRunner, Result
 
 from signers.cli.commands import main
 from signers.store.database import open_database
+from signers.store.encryption import KdfCost, Secret
 from signers.store.pins import Pin
 from signers.store.requests import REFUSED
-from signers.store.sealing import KdfCost, Secret
 from signers.store.store import Store
-from signers.vault.node import Node, create_node, open_store
+from signers.workflow.node import Node, create_node, open_store
 from tests.signers.builders import DAY, GROUP, ORGANISATION, VAULT, Builders, key_gen, now_ms, vault_policy
-from tests.signers.mailbox import OPEN, SUCCEEDED, Mailbox, MailboxTransport, Request
-from wire.identity import HolderCard
+from tests.signers.fake_coordinator import OPEN, SUCCEEDED, Mailbox, MailboxTransport, Request
+from wire.holder_card import HolderCard
 from wire.intent import TYPES
 from wire.manifest import Manifest
-from wire.policy import VaultPolicy
+from wire.vault_policy import VaultPolicy
 
 __all__ = ["DAY", "GROUP", "ORGANISATION", "VAULT", "World", "now_ms"]
 

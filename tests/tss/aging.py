@@ -15,13 +15,13 @@ from django.utils import timezone
 
 from mpc.certificate import Certificate, activated_message, prepared_message
 from mpc.session import SessionContext
-from signers.store.outcome import open_share
+from signers.store.held_keys import open_share
 from signers.store.requests import AUTO, SUCCEEDED, RequestRecord
 from signers.store.shares import ERASED, FINAL, ShareRecord, share_place
-from signers.vault.node import Node
+from signers.workflow.node import Node
 from tests.signers.world import now_ms
-from tests.tss.nodes import drive, fresh, run_job, submit_decision
 from tests.tss.real_nodes import NAMES, RealSite
+from tests.tss.simulation import drive, fresh, run_job, submit_decision
 from tss.ceremonies import certificates
 from tss.documents import context_of, session_context
 from tss.jobs import JobKind
@@ -37,15 +37,15 @@ from tss.models import (
     TssRequest,
     Voter,
 )
-from tss.nodes import proved
+from tss.sync import proof_cache
 from vaults.models import Group, Vault
 from vaults.models import Node as NodeRow
 from wire.approval import Approval as SignedApproval
-from wire.canonical import canonical_bytes
+from wire.canonical_json import canonical_bytes
 from wire.intent import Intent, RetiredSets
 from wire.manifest import Manifest
-from wire.policy import VaultPolicy
-from wire.set_statement import SetStatement as SignedStatement
+from wire.share_set_statement import SetStatement as SignedStatement
+from wire.vault_policy import VaultPolicy
 
 
 def main_group() -> Group:
@@ -205,7 +205,7 @@ def _known(node: Node, request: TssRequest) -> None:
     """Store the request on the node, and record at the coordinator that the node has verified it."""
     _keep(node, request)
     Voter.objects.filter(request=request, node=node.identity.node_id).update(proofs=Proofs.SOME)
-    proved.take(_row(node), [request.digest])
+    proof_cache.take(_row(node), [request.digest])
 
 
 def _keep(node: Node, request: TssRequest) -> None:

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from audit import rationing
-from runtime import wakeups
-from tests.standing import standing
-from tests.tss.nodes import Site
-from tests.tss.posting import Post, batch
+from quorate.audit import throttle
+from quorate.runtime import pubsub
+from tests.fixture_cache import standing
+from tests.tss.push_network import Post, batch
 from tests.tss.real_nodes import RealSite
+from tests.tss.simulation import Site
 from tests.vaults.conftest import documented_parameters, other, service_node, tenant
 from vaults.models import Group
 
@@ -20,7 +20,7 @@ __all__ = ["documented_parameters", "other", "service_node", "tenant"]
 @pytest.fixture(autouse=True)
 def _no_rationing() -> None:
     """Reset audit throttling, which is per process and would outlive a test."""
-    rationing.forget()
+    throttle.forget()
 
 
 @pytest.fixture
@@ -77,6 +77,6 @@ def post(db: None, template: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPat
     site = RealSite.keyed(template, tmp_path / "nodes")
     site.succeed("Sign", batch=batch("first"))
     post = Post(site)
-    monkeypatch.setattr(wakeups, "send", post.take)
+    monkeypatch.setattr(pubsub, "send", post.take)
     yield post
     site.close()

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from product import VERSION
-from signers.coordinator.answers import (
+from signers.coordinator.responses import (
     Answer,
     DecreeDocuments,
     News,
@@ -26,23 +26,23 @@ from signers.coordinator.transport import (
 )
 from signers.store.identity import Identity
 from signers.store.pins import Pin
-from signers.vault.node import Node, create_node, open_store
-from tests import standing
+from signers.workflow.node import Node, create_node, open_store
+from tests import fixture_cache
 from tests.signers.world import CHEAP, DEMO_POLICY, SECRET, now_ms
-from tests.tss.nodes import SYSTEM
+from tests.tss.simulation import SYSTEM
 from tss import jobs
 from tss.builders import Wish
 from tss.ceremonies import driver
 from tss.models import OPEN_STATES, TssRequest
-from tss.nodes import calls, history, introductions, policies
+from tss.nodes import handlers, history, introductions, policies
 from tss.services import create_request
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.models import Group, Organisation, Vault
 from vaults.services import HolderChoice
-from wire.canonical import Json, canonical_bytes, parse_json
+from wire.canonical_json import Json, canonical_bytes, parse_json
 from wire.introduction import Introduction
-from wire.node_request import sign_request
+from wire.node_request_signature import sign_request
 from wire.policy_statement import PolicyStatement
 
 NAMES = ("Alice", "Bob", "Carol")
@@ -64,7 +64,7 @@ class Direct:
 
     def sync(self, body: dict[str, Json], wait_ms: int) -> Answer:
         call = self._call(SYNC_PATH, {**body, "wait_ms": wait_ms})
-        done = calls.sync(call)
+        done = handlers.sync(call)
         answer = {**done.news.answer(), "audit": done.audit, "errors": done.errors, "server_time": call.time}
         encoded = json.dumps(answer).encode()
         self.carried += len(call.body) + len(encoded)
@@ -79,7 +79,7 @@ class Direct:
 
     def hand_in(self, items: dict[str, Json]) -> Answer:
         self.handed_in.append(items)
-        [taken] = calls.hand_in([self._call(ITEMS_PATH, items)])
+        [taken] = handlers.hand_in([self._call(ITEMS_PATH, items)])
         if isinstance(taken, Exception):
             raise taken
         return News.from_json(taken)
@@ -92,13 +92,15 @@ class Direct:
         call = self._call(POLICIES_PATH, {"statement": statement.to_json()})
         return PolicyNews.from_json(policies.exchange(call))
 
-    def _call(self, path: str, body: dict[str, Json]) -> calls.Call:
+    def _call(self, path: str, body: dict[str, Json]) -> handlers.Call:
         identity, now = self._identity, time.time_ns() // 1_000_000
         content = canonical_bytes(body)
         headers = sign_request(
             identity.sign, node_id=identity.node_id, method="POST", path=path, time=now, body=content
         )
-        return calls.Call(identity.node_id, path, now, bytes.fromhex(headers["X-Quorate-Signature"]), content)
+        return handlers.Call(
+            identity.node_id, path, now, bytes.fromhex(headers["X-Quorate-Signature"]), content
+        )
 
 
 class RealSite:
@@ -117,8 +119,8 @@ class RealSite:
         """Return a copy in which Alice, Bob and Carol hold a 2-of-3 key, built once per process in
         `template`.
         """
-        template = template.with_suffix(".paired" if standing.PAIRED else "")
-        site = standing.standing(_make_keyed, template)
+        template = template.with_suffix(".paired" if fixture_cache.PAIRED else "")
+        site = fixture_cache.standing(_make_keyed, template)
         shutil.copytree(template, folder)
         site.folder = folder
         for name in NAMES:

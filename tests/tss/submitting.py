@@ -7,15 +7,15 @@ from typing import Any
 
 from mpc import schemes
 from signers.coordinator.transport import ITEMS_PATH
-from tests.tss.nodes import Signer
-from tests.tss.syncing import base64
+from tests.tss.node_api_client import base64
+from tests.tss.simulation import Signer
 from tss.documents import signing_context_of
 from tss.models import Ceremony, TssRequest
-from tss.nodes import calls
-from tss.nodes.api import posted
-from tss.nodes.calls import Call
-from wire.canonical import canonical_bytes
-from wire.node_request import sign_request
+from tss.nodes import handlers
+from tss.nodes.handlers import Call
+from tss.nodes.http_views import posted
+from wire.canonical_json import canonical_bytes
+from wire.node_request_signature import sign_request
 
 
 def call_of(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()) -> Call:
@@ -26,7 +26,7 @@ def call_of(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[by
 
 def hand_in(signer: Signer, decisions: Sequence[Any] = (), messages: Sequence[bytes] = ()) -> list[str]:
     """Submit the items, and return the error codes of those that were refused."""
-    [taken] = calls.hand_in([call_of(signer, decisions, messages)])
+    [taken] = handlers.hand_in([call_of(signer, decisions, messages)])
     if isinstance(taken, Exception):
         raise taken
     return [each["code"] for each in taken["errors"]]

@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from audit.models import AuditRow
-from tests.tss.nodes import Signer, Site, fresh, submit_decision
+from quorate.audit.models import AuditRow
+from quorate.webhooks.models import OutboxEvent
+from tests.tss.simulation import Signer, Site, fresh, submit_decision
 from tss import jobs
 from tss.errors import ItemRefused
 from tss.jobs import JobKind
 from tss.models import Approval, Refusal, RequestEvent, TssRequest
 from tss.representation import milliseconds, serialize_request
-from tss.requests import decisions
-from webhooks.models import OutboxEvent
+from tss.voting import node_decisions
 from wire.fields import WireError
 
 pytestmark = pytest.mark.embedded
@@ -77,7 +77,7 @@ def test_an_approval_and_its_withdrawal_in_one_call(site: Site) -> None:
     """A node that was cut off hands in both at once."""
     request, alice = site.request(), site.signers[0]
     values = [alice.decision(request), alice.decision(request, "withdraw")]
-    assert decisions.take([(alice.row, value) for value in values]) == {}
+    assert node_decisions.take([(alice.row, value) for value in values]) == {}
     assert [row.decision for row in Approval.objects.all()] == ["withdraw"]
     alice.decide(request, "withdraw")
     assert serialize_request(fresh(request))["approvals"]["received"] == 0
@@ -202,7 +202,7 @@ def test_malformed_decision_names_the_field(
 
 def refuse(signer: Signer, request: TssRequest, message: str = "no rule allows it") -> None:
     value = {"digest": request.digest, "code": "no_rule", "message": message}
-    decisions.refuse(node=signer.row, value=value)
+    node_decisions.refuse(node=signer.row, value=value)
 
 
 def test_refusal_of_a_waiting_request_is_shown_and_binds_nobody(site: Site) -> None:
@@ -221,7 +221,7 @@ def test_changing_refusals_do_not_fill_the_log(site: Site) -> None:
     alice = site.signers[0]
     audited = AuditRow.objects.count()
     for number in range(30):
-        decisions.refuse(
+        node_decisions.refuse(
             node=alice.row, value={"digest": request.digest, "code": f"reason_{number}", "message": "no"}
         )
     assert AuditRow.objects.count() == audited + 20

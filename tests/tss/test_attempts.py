@@ -3,8 +3,8 @@
 import pytest
 from pytest_django import Settings
 
-from tests.standing import standing
-from tests.tss.nodes import Site, drive, fresh, submit_envelope
+from tests.fixture_cache import standing
+from tests.tss.simulation import Site, drive, fresh, submit_envelope
 from tests.tss.test_signing import refuse
 from tss import services
 from tss.ceremonies.attempts import Blamed, Failure

@@ -11,15 +11,15 @@ from django.urls import reverse
 from django.utils import timezone
 from django.utils.html import strip_tags
 
-from audit import rationing
-from audit.models import AuditRow
-from tests.dashboard.conftest import browser_of
-from tests.tss.asking import member, own
-from tests.tss.nodes import Signer, Site
-from tests.tss.syncing import sync
+from quorate.audit import throttle
+from quorate.audit.models import AuditRow
+from tests.quorate.dashboard.conftest import browser_of
+from tests.tss.node_api_client import sync
+from tests.tss.request_helpers import member, own
+from tests.tss.simulation import Signer, Site
 from tss import metrics
 from tss.models import ShareBackup, ShareSet
-from tss.nodes import backups
+from tss.nodes import backup_status
 from vaults.models import Group
 
 pytestmark = [pytest.mark.embedded, pytest.mark.slow, pytest.mark.django_db(transaction=True)]
@@ -38,7 +38,7 @@ def current(group: Group) -> str:
 
 def say(signer: Signer, hashes: list[str], *, made: int = 0, drilled: int | None = None) -> None:
     """Send the node's next sync request with this backup status, however soon after the last."""
-    rationing.forget()
+    throttle.forget()
     drill = None if drilled is None else {"time": drilled, "sets": hashes}
     sync(signer, backups={"backup": {"time": made or now(), "sets": hashes}, "drill": drill})
 
@@ -46,16 +46,16 @@ def say(signer: Signer, hashes: list[str], *, made: int = 0, drilled: int | None
 def test_enough_backups_of_the_shares_in_use_make_a_vault_recoverable(keyed: Site) -> None:
     first, second, _ = keyed.signers
     say(first, [current(keyed.group)])
-    assert not backups.recoverable().exists()
+    assert not backup_status.recoverable().exists()
     # The same node again does not count twice.
     say(first, [current(keyed.group)])
-    assert not backups.recoverable().exists()
+    assert not backup_status.recoverable().exists()
     say(second, [current(keyed.group)])
-    assert list(backups.recoverable()) == [keyed.group]
-    assert backups.overview(keyed.vault)["recoverable"]
+    assert list(backup_status.recoverable()) == [keyed.group]
+    assert backup_status.overview(keyed.vault)["recoverable"]
     keyed.succeeded(type="Refresh")
-    assert not backups.recoverable().exists(), "the backups are of the shares before"
-    assert not backups.overview(keyed.vault)["recoverable"]
+    assert not backup_status.recoverable().exists(), "the backups are of the shares before"
+    assert not backup_status.overview(keyed.vault)["recoverable"]
 
 
 def test_the_key_is_proved_once_enough_holders_proved_backups_of_one_set(keyed: Site) -> None:
@@ -67,14 +67,14 @@ def test_the_key_is_proved_once_enough_holders_proved_backups_of_one_set(keyed: 
     keyed.succeeded(type="Refresh")
     # Shares of two epochs do not fit together.
     say(third, [current(keyed.group)], made=made + DAY_MS, drilled=made + DAY_MS)
-    assert backups.proved_at(keyed.vault) is None
+    assert backup_status.proved_at(keyed.vault) is None
     say(second, [before], made=made, drilled=made + 2 * DAY_MS)
-    proved = backups.proved_at(keyed.vault)
+    proved = backup_status.proved_at(keyed.vault)
     assert proved is not None
     assert proved.timestamp() * 1000 == pytest.approx(made, abs=1)
     # Once a roster is known it is not read again: a page asks, and a vault has had many.
     with CaptureQueriesContext(connection) as queries:
-        assert backups.proved_at(keyed.vault) == proved
+        assert backup_status.proved_at(keyed.vault) == proved
     assert ["manifest" in each["sql"] for each in queries] == [False]
 
 
@@ -120,7 +120,7 @@ def test_d06_a_password_that_nobody_tries_is_red_before_it_matters(keyed: Site) 
     )
     assert page("nodes").count('q-tag-bad">overdue: 3') == 1
     assert "1 drill overdue" in page("index")
-    shown = backups.overview(keyed.vault)["groups"][0]["key_share_holders"]
+    shown = backup_status.overview(keyed.vault)["groups"][0]["key_share_holders"]
     assert [each["drill_overdue"] for each in shown] == [False, True, False]
 
 

@@ -8,8 +8,8 @@ from django.db import connection
 from django.db.models import F
 from pytest_django import Settings
 
-from runtime import clock
-from tests.tss.nodes import Site, drive, fresh
+from quorate.runtime import db_clock
+from tests.tss.simulation import Site, drive, fresh
 from tss import jobs
 from tss.jobs import JobKind
 from tss.models import Ceremony, State
@@ -22,8 +22,8 @@ HOUR = timedelta(hours=1)
 
 @pytest.fixture(autouse=True)
 def _nothing_seen(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(clock, "_seen", None)
-    monkeypatch.setattr(clock, "_jumped", None)
+    monkeypatch.setattr(db_clock, "_seen", None)
+    monkeypatch.setattr(db_clock, "_jumped", None)
 
 
 def test_silence_while_the_clock_was_set_is_none(site: Site, settings: Settings) -> None:
@@ -32,8 +32,8 @@ def test_silence_while_the_clock_was_set_is_none(site: Site, settings: Settings)
     drive(ceremony)
     # As if it had been set forward: all that was written is an hour older than the time that has passed.
     Ceremony.objects.update(progress_at=F("progress_at") - HOUR, deadline=F("deadline") - HOUR)
-    clock._compare(datetime.now(UTC) - HOUR, time.monotonic(), 0)
-    clock._jumped = None
+    db_clock._compare(datetime.now(UTC) - HOUR, time.monotonic(), 0)
+    db_clock._jumped = None
     drive(ceremony)
     assert fresh(ceremony.request).state == "Running"
     drive(ceremony)

@@ -7,8 +7,8 @@ import pytest
 from django.core.management import CommandError, call_command
 from django.utils import timezone
 
-from audit.models import AuditRow
-from tests.tss.nodes import SYSTEM
+from quorate.audit.models import AuditRow
+from tests.tss.simulation import SYSTEM
 from tss.documents import intent_of
 from tss.models import State, TssRequest
 from vaults import services as vaults

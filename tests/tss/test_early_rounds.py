@@ -10,17 +10,17 @@ import pytest
 
 from benchmarks.sign_throughput import verify
 from mpc.signing import EARLY
-from signers.store.unsent import REFUSAL
-from signers.vault import signing as node_signing
-from signers.vault.node import Node
+from signers.store.undelivered import REFUSAL
+from signers.workflow import signing_sessions as node_signing
+from signers.workflow.node import Node
 from tests.signers.world import ASK_POLICY
-from tests.tss.posting import Post, batch, news
+from tests.tss.push_network import Post, batch, news
 from tests.tss.real_nodes import NAMES, Direct
-from tss.ceremonies import early, signatures
+from tss.ceremonies import early_round, signatures
 from tss.documents import intent_of, signing_context
 from tss.models import Approval, Ceremony, TssRequest
+from wire.ceremony_context import early_signers
 from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.session import early_signers
 
 pytestmark = [pytest.mark.slow, pytest.mark.paired]
 Letter = dict[str, Any]
@@ -107,7 +107,7 @@ def test_a_person_who_approves_later_begins_as_ever(post: Post) -> None:
 
 
 def test_what_waited_too_long_is_not_used(post: Post, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(early, "_FRESH", timedelta(0))
+    monkeypatch.setattr(early_round, "_FRESH", timedelta(0))
     request = post.site.ask("Sign", batch=batch("payment"))
     post.deliver()
     assert fresh(request).state == "Succeeded"
@@ -163,7 +163,7 @@ def changed(texts: list[str]) -> list[str]:
 
 
 def too_much(texts: list[str]) -> list[str]:
-    return [*texts, "A" * early.MAX_EARLY]
+    return [*texts, "A" * early_round.MAX_EARLY]
 
 
 def twice(texts: list[str]) -> list[str]:

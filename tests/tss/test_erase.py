@@ -9,42 +9,42 @@ import pytest
 from django.contrib.auth.models import User
 from django.db import transaction
 
-from audit import rationing
 from mpc import key_proof
-from signers.backups import nodes as backups
-from signers.checks.chain import Proofs
-from signers.coordinator.answers import DecreeDocuments, Documents, ShownErasure
+from quorate.audit import throttle
+from quorate.webhooks.models import OutboxEvent
+from signers.backups import backup_restore as backups
+from signers.checks.certificate_chain import Proofs
+from signers.coordinator.responses import DecreeDocuments, Documents, ShownErasure
 from signers.errors import Refusal
 from signers.store import store as node_store
 from signers.store.shares import ERASED, FINAL
-from signers.vault import standing as node_standing
-from tests import standing
-from tests.dashboard.conftest import browser_of
+from signers.workflow import request_status as node_standing
+from tests import fixture_cache
+from tests.quorate.dashboard.conftest import browser_of
 from tests.signers.world import DEMO_POLICY, now_ms
-from tests.tss.asking import member
-from tests.tss.books import check_books
-from tests.tss.nodes import SYSTEM
-from tests.tss.posting import batch
+from tests.tss.consistency import check_books
+from tests.tss.push_network import batch
 from tests.tss.real_nodes import NAMES, RealSite
-from tests.tss.test_restoring import hand_back, main
-from tests.verifier.test_verifier_mutations import check
+from tests.tss.request_helpers import member
+from tests.tss.simulation import SYSTEM
+from tests.tss.test_database_restore import hand_back, main
+from tests.verifier.test_mutations import check
 from tss import proofs
 from tss.ceremonies import signatures
 from tss.documents import intent_of
 from tss.models import Erasure, TssRequest
-from tss.nodes import inbox
-from tss.reading import dossier
-from tss.reading.explain import explain
-from tss.reading.timeline import timeline
-from tss.requests.groups import delete_group
-from tss.requests.obstacles import obstacle
+from tss.nodes import sync_response
+from tss.reports import verification_documents
+from tss.reports.explanation import explain
+from tss.reports.timeline import timeline
+from tss.requests.preconditions import obstacle
+from tss.services.group_changes import delete_group
 from vaults import policies
 from vaults.errors import ServiceError
 from vaults.models import Group, Node, Vault
-from webhooks.models import OutboxEvent
-from wire.batch import Batch, BatchItem
-from wire.erase import PROOF_LIFETIME_MS
+from wire.erase_proof import PROOF_LIFETIME_MS
 from wire.freeze import Freeze
+from wire.sign_batch import Batch, BatchItem
 
 pytestmark = pytest.mark.slow
 
@@ -73,7 +73,7 @@ def _with_groups(folder: Path) -> RealSite:
 @pytest.fixture
 def site(db: None, template: Path, tmp_path: Path) -> Iterator[RealSite]:
     folder = template.with_suffix(".erase")
-    made = standing.standing(_with_groups, folder)
+    made = fixture_cache.standing(_with_groups, folder)
     made.folder = shutil.copytree(folder, tmp_path / "nodes")
     for name in (*NAMES, *OUTSIDE):
         made.open(name)
@@ -152,7 +152,7 @@ def test_r16_a_group_stops_at_once_and_erases_after_the_grace_period(site, monke
     # A restart in the grace period neither shortens it nor forgets it.
     dora.store.close()
     dora = site.open("Dora")
-    rationing.forget()
+    throttle.forget()
     later(monkeypatch, DAY - 600_000)
     dora.sync_once(0)
     assert (shares(site, "Dora", signing), dora.transport.answer.erasures) == (WAITING, ())
@@ -170,7 +170,7 @@ def test_r16_a_group_stops_at_once_and_erases_after_the_grace_period(site, monke
     assert "1 of 2 nodes have erased their shares" in page.text
     check_books(request)
     anchor = site.nodes["Alice"].anchor(str(site.vault.id)).to_json()
-    report, fault = check(dossier.intent(TssRequest.objects.get(pk=request.pk)), anchor)
+    report, fault = check(verification_documents.intent(TssRequest.objects.get(pk=request.pk)), anchor)
     assert (fault, "proof" in dict(report.passed)) == (None, True)
 
 
@@ -313,7 +313,9 @@ def test_r16_an_old_node_receives_the_erase_once_it_is_upgraded(site):
     assert "software_too_old" in [each["code"] for each in explain(request)["waiting_for"]]
 
     def sent(node: Node) -> int:
-        return len(inbox.read(node, inbox.Ask(frozenset(), {}, {str(signing.id): 1})).erasures)
+        return len(
+            sync_response.read(node, sync_response.Ask(frozenset(), {}, {str(signing.id): 1})).erasures
+        )
 
     assert sent(Node.objects.get(pk=erin.pk)) == 0
     # A stranger claims to hold a share.
@@ -371,7 +373,7 @@ def test_r16_a_withheld_promotion_of_an_erased_group_does_not_retire_main(
     transaction.savepoint_rollback(dump)
     alice.lift_restriction(alice.store.pending_changes.get(change.digest))
     # As when the RoleChange has expired: from then on, nodes agree to erase the group.
-    monkeypatch.setattr("signers.checks.erase.check_not_promoted", lambda *arguments: None)
+    monkeypatch.setattr("signers.checks.erase_checks.check_not_promoted", lambda *arguments: None)
     erase = site.ask("Erase", signing)
     alice.sync_once(0)
     assert alice.store.requests.decided_by(erase.digest, alice.identity.node_id)

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from audit.models import AuditRow
-from tests.tss.nodes import Signer, Site, fresh
+from quorate.audit.models import AuditRow
+from tests.tss.simulation import Signer, Site, fresh
 from tss.ceremonies import evidence
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, RequestEvent

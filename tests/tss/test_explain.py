@@ -8,15 +8,15 @@ import pytest
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tests.tss.asking import replaced, set_of
-from tests.tss.nodes import Site, drive, fresh
+from tests.tss.request_helpers import replaced, set_of
+from tests.tss.simulation import Site, drive, fresh
 from tss import services
 from tss.ceremonies import supervisor
 from tss.models import Evidence, EvidenceKind, TssRequest
-from tss.reading import dossier
-from tss.reading.explain import explain
-from tss.reading.timeline import timeline
-from tss.requests import decisions
+from tss.reports import verification_documents
+from tss.reports.explanation import explain
+from tss.reports.timeline import timeline
+from tss.voting import node_decisions
 from vaults.models import Group, Node
 
 
@@ -67,7 +67,7 @@ def test_nodes_that_are_away_old_or_refuse(site: Site) -> None:
     Node.objects.filter(pk=b.node_id).update(last_seen_at=timezone.now(), software="0.0.9")
     Node.objects.filter(pk=c.node_id).update(last_seen_at=timezone.now())
     value = {"digest": request.digest, "code": "unpinned_node", "message": "Holder A is not pinned"}
-    decisions.refuse(node=c.row, value=value)
+    node_decisions.refuse(node=c.row, value=value)
     _, offline, old, refusal = explained(request)["waiting_for"]
     assert (offline["code"], offline["node_ids"]) == ("node_offline", [a.node_id])
     assert (old["code"], old["node_ids"]) == ("software_too_old", [b.node_id])
@@ -80,7 +80,7 @@ def test_a_node_without_the_trust_anchor_is_told_to_join_and_not_to_approve(keye
     target = keyed.new_group(type="SigningGroup", signers=[dora, erin])
     request = keyed.request(target, type="KeyGenFromKeyGroup", source_group_id=str(keyed.group.id))
     assert explained(request)["next"].startswith("Approve")
-    decisions.refuse(
+    node_decisions.refuse(
         node=dora.row, value={"digest": request.digest, "code": "no_anchor", "message": "unknown"}
     )
     advice = explained(request)["next"]
@@ -217,14 +217,14 @@ def test_intent_dossier_leads_from_the_key_gen_to_the_request(keyed: Site) -> No
     key_gen = TssRequest.objects.get()
     first = set_of(keyed.group)
     refresh = keyed.succeeded(type="Refresh")
-    answer = dossier.intent(fresh(key_gen))
+    answer = verification_documents.intent(fresh(key_gen))
     assert answer["certificates"] == []
     assert _hash(answer["certificate"]) == first
-    answer = dossier.intent(refresh)
+    answer = verification_documents.intent(refresh)
     assert [_hash(text) for text in answer["certificates"]] == [first]
     assert _hash(answer["certificate"]) == set_of(keyed.group)
     assert len(answer["approvals"]) == 3
-    waiting = dossier.intent(keyed.request(type="Refresh"))
+    waiting = verification_documents.intent(keyed.request(type="Refresh"))
     assert waiting["certificate"] == ""
     assert [_hash(text) for text in waiting["certificates"]] == [first, set_of(keyed.group)]
 
@@ -236,7 +236,7 @@ def test_r22_evidence_is_shown_on_the_request(site: Site) -> None:
     with pytest.raises(Exception, match="different message"):
         alice.send(ceremony, 0, b"two")
     assert explained(ceremony.request)["evidence"] == 1
-    (pair,) = dossier.evidence(fresh(ceremony.request))["evidence"]
+    (pair,) = verification_documents.evidence(fresh(ceremony.request))["evidence"]
     row = Evidence.objects.get()
     assert (pair["kind"], pair["sender"], pair["round"]) == (EvidenceKind.EQUIVOCATION, row.sender, 0)
     assert pair["first"] != pair["second"]

@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 from django.test import Client as Browser
 
-from tests.dashboard.conftest import browser_of
-from tests.tss.asking import member, own
-from tests.tss.nodes import SYSTEM, Site, fresh
+from tests.quorate.dashboard.conftest import browser_of
+from tests.tss.request_helpers import member, own
+from tests.tss.simulation import SYSTEM, Site, fresh
 from tss.models import State, TssRequest
-from tss.reading import dossier
-from tss.reading.explain import explain
+from tss.reports import verification_documents
+from tss.reports.explanation import explain
 from vaults import services
 from vaults.actors import Actor
 from vaults.models import Member
@@ -44,7 +44,7 @@ def test_a15_a_pending_approval_is_flagged_and_stands(site: Site, bob: Member, l
     assert flagged(request) == []
     leave(bob)
     assert flagged(request) == [(code, [site.signers[1].node_id])]
-    decisions = dossier.approvals(fresh(request))["decisions"]
+    decisions = verification_documents.approvals(fresh(request))["decisions"]
     assert [each["flag"] for each in decisions] == ["", code]
     # The nodes count signatures, and so does the site: the last approval approves.
     site.signers[2].decide(request)

@@ -5,10 +5,10 @@ from django.apps import apps
 from django.db import connection
 from django.db.migrations.executor import MigrationExecutor
 
-from tests.tss.nodes import Site, fresh
+from tests.tss.simulation import Site, fresh
+from tss.approval_cache import approvals_of
 from tss.models import Voter
-from tss.reading.dossier import names_by_node
-from tss.requests.approvals import approvals_of
+from tss.reports.verification_documents import names_by_node
 
 pytestmark = [pytest.mark.django_db, pytest.mark.embedded]
 

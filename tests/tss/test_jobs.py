@@ -12,7 +12,7 @@ from django.utils import timezone
 from kombu.exceptions import OperationalError
 
 from config.celery import app
-from tests.tss.nodes import Site, drive, fresh, run_job
+from tests.tss.simulation import Site, drive, fresh, run_job
 from tests.tss.test_signing import signing
 from tss import jobs, tasks
 from tss.ceremonies import driver

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from audit import rationing
-from signers.coordinator.answers import Beginning
+from quorate.audit import throttle
+from signers.coordinator.responses import Beginning
 from signers.coordinator.transport import ANCHOR_PATH
 from signers.errors import NodeError
-from signers.vault.joining import anchor_of
+from signers.workflow.anchor_fetch import anchor_of
 from tests.tss.real_nodes import RealSite
-from tss.nodes import calls
+from tss.nodes import handlers
 from tss.services import cancel_request
 from vaults.actors import Actor
 from vaults.errors import ServiceError
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def site(db: None, template: Path, tmp_path: Path) -> Iterator[RealSite]:
-    rationing.forget()
+    throttle.forget()
     made = RealSite.keyed(template, tmp_path / "nodes")
     yield made
     made.close()
@@ -31,7 +31,7 @@ def site(db: None, template: Path, tmp_path: Path) -> Iterator[RealSite]:
 
 def shown(site: RealSite, name: str, vault_id: str) -> Beginning:
     transport = site.nodes[name].transport
-    return Beginning.from_json(calls.anchor(transport._call(ANCHOR_PATH, {"vault_id": vault_id})))
+    return Beginning.from_json(handlers.anchor(transport._call(ANCHOR_PATH, {"vault_id": vault_id})))
 
 
 def test_r6_twelve_words_are_enough_to_join(site: RealSite) -> None:

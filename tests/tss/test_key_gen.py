@@ -7,16 +7,16 @@ from typing import Any
 import pytest
 from pytest_django import Settings
 
-from audit import services as audit
 from mpc.dealing import Dealing
 from mpc.dealing_messages import Complaint, parse_deal
-from tests.tss.nodes import Signer, Site, drive, fresh, run_job
+from quorate.audit import services as audit
+from tests.tss.simulation import Signer, Site, drive, fresh, run_job
 from tss import jobs
 from tss.ceremonies import supervisor
 from tss.documents import context_of, session_context
 from tss.jobs import JobKind
 from tss.models import Ceremony, Message, RequestEvent, ShareSet, TssRequest
-from tss.requests import decisions
+from tss.voting import node_decisions
 from vaults.models import Group, KeyShareGroup, RootKey
 from wire.envelope import Envelope
 from wire.fields import WireError
@@ -197,7 +197,7 @@ def test_r25_nobody_can_fail_a_ceremony_whose_messages_are_in(site: Site) -> Non
     ceremony = site.started()
     site.run(ceremony)
     site.signers[2].abort(ceremony, 3, code="operator", message="too late")
-    decisions.refuse(
+    node_decisions.refuse(
         node=site.signers[1].row,
         value={"digest": ceremony.request.digest, "code": "late", "message": "too late"},
     )

@@ -7,18 +7,18 @@ from django.db import connection
 from django.db.transaction import atomic
 from django.test.utils import CaptureQueriesContext
 
-from audit.models import AuditRow
+from quorate.audit.models import AuditRow
 from quorate.db import batched_writes
-from tests.tss.nodes import SYSTEM, Site, fresh
+from quorate.webhooks.models import OutboxEvent
+from tests.tss.simulation import SYSTEM, Site, fresh
 from tss import jobs
+from tss.approval_cache import approvals_of
 from tss.errors import Stale
 from tss.jobs import JobKind
 from tss.models import RequestEvent, State, TssRequest
 from tss.representation import compatible_status, serialize_request
-from tss.requests.approvals import approvals_of
 from tss.requests.lifecycle import TRANSITIONS, note, transition, with_all, with_fresh
 from vaults.errors import ErrorCode, ServiceError
-from webhooks.models import OutboxEvent
 
 pytestmark = [pytest.mark.embedded, pytest.mark.slow]
 
@@ -251,7 +251,7 @@ def test_audit_failure_undoes_the_transition(site: Site, monkeypatch: pytest.Mon
     def fail(**_: object) -> None:
         raise RuntimeError("no space for audit rows")
 
-    monkeypatch.setattr("audit.services.record", fail)
+    monkeypatch.setattr("quorate.audit.services.record", fail)
     with pytest.raises(RuntimeError), atomic():
         transition(request=fresh(request), to=State.CANCELLED, actor=SYSTEM)
     assert fresh(request).state == "AwaitingApproval"

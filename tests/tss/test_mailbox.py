@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
-from audit.models import AuditRow
 from mpc.ecdsa_messages import SIGNED_SIZE
-from tests.tss.nodes import Signer, Site, drive, fresh, submit_envelope
+from quorate.audit.models import AuditRow
+from tests.tss.simulation import Signer, Site, drive, fresh, submit_envelope
 from tss.ceremonies import mailbox, rounds, supervisor
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, Message

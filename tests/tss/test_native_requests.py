@@ -13,18 +13,19 @@ from embit.psbt import PSBT
 from embit.script import Script
 from embit.transaction import TransactionOutput
 
-from audit import rationing
 from mpc.base58 import b58decode
 from mpc.curves import SECP256K1
 from mpc.xpub import ExtendedPublicKey
-from tests.standing import standing
-from tests.tss.asking import policy
-from tests.tss.nodes import SYSTEM, Site, fresh, run_job
+from quorate.audit import throttle
+from quorate.webhooks.models import OutboxEvent
+from tests.chains.eip712_builders import data, permit
+from tests.chains.evm_builders import tokens
+from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.chains.test_solana import TRANSFER
+from tests.fixture_cache import standing
+from tests.tss.request_helpers import policy
+from tests.tss.simulation import SYSTEM, Site, fresh, run_job
 from tests.vaults.client import Client, Reply
-from tests.wire.coins import PAYEE, Coin, payment
-from tests.wire.payments import tokens
-from tests.wire.test_solana_messages import TRANSFER
-from tests.wire.typed import data, permit
 from tss import selectors
 from tss.ceremonies import supervisor
 from tss.jobs import JobKind
@@ -34,7 +35,6 @@ from vaults import services
 from vaults.api.pagination import page_without_total
 from vaults.scopes import ALL_SCOPES
 from verifier.quorate_verify import verify
-from webhooks.models import OutboxEvent
 
 # The database decides these refusals and orders these pages: both databases have to.
 pytestmark = pytest.mark.slow
@@ -69,7 +69,7 @@ class World:
 
 @pytest.fixture
 def world(transactional_db: None) -> World:
-    rationing.forget()
+    throttle.forget()
     site = standing(Site.with_key)
     key = services.generate_api_key(
         actor=SYSTEM, organisation=site.organisation, name="client", scopes=ALL_SCOPES

@@ -7,7 +7,7 @@ from django.contrib.auth.models import User
 from django.db.models import ProtectedError
 from django.test import Client, RequestFactory
 
-from tests.tss.nodes import Site
+from tests.tss.simulation import Site
 from tests.vaults.test_tenants import filled, routes
 from tss.models import Ceremony, ShareSet, TssRequest
 from vaults import services

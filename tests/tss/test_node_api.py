@@ -10,24 +10,24 @@ import pytest
 from celery import Celery
 from django.test import AsyncClient
 
-from audit.models import AuditRow
 from config.asgi import application
 from config.celery import app
-from runtime import polling, wakeups
+from quorate.audit.models import AuditRow
+from quorate.runtime import long_poll, pubsub
 from signers.store.identity import Identity
-from tests.accounts.authenticator import Authenticator
-from tests.tss.nodes import SYSTEM, Signer, Site, and_close, fresh, run_job
-from tests.tss.syncing import ENROL, PEERS, SYNC, base64, body, call, lists, sync
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.tss.node_api_client import ENROL, PEERS, SYNC, base64, body, call, lists, sync
+from tests.tss.simulation import SYSTEM, Signer, Site, and_close, fresh, run_job
 from tests.tss.test_signing import signing
 from tss import services
 from tss.jobs import JobKind
 from tss.models import Ceremony, Message
-from tss.nodes import inbox
+from tss.nodes import sync_response
 from vaults import services as vaults
 from vaults.models import Node
-from wire.canonical import canonical_bytes
-from wire.credential import RS256
-from wire.node_request import sign_request
+from wire.canonical_json import canonical_bytes
+from wire.node_request_signature import sign_request
+from wire.passkey_credential import RS256
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 
@@ -321,7 +321,7 @@ async def _poll_while(signer: Signer, act: Any, **changes: Any) -> tuple[dict[st
     """Start a long poll, run `act` once it waits, and return the seconds from then to the response."""
     poll = asyncio.create_task(call(signer, SYNC, body(wait_ms=20_000, **changes)))
     async with asyncio.timeout(5):
-        while not wakeups._hub._doorbells.get(signer.node_id):
+        while not pubsub._hub._doorbells.get(signer.node_id):
             await asyncio.sleep(0.01)
     # The first read of the rows is over: from here only a ring answers early.
     await asyncio.sleep(0.3)
@@ -336,7 +336,7 @@ async def _poll_while(signer: Signer, act: Any, **changes: Any) -> tuple[dict[st
 @pytest.fixture
 def no_recheck(monkeypatch: pytest.MonkeyPatch) -> None:
     """Switch off periodic rechecks, so that only notifications wake a poll."""
-    monkeypatch.setattr(polling, "_RECHECK_S", 60)
+    monkeypatch.setattr(long_poll, "_RECHECK_S", 60)
 
 
 @pytest.mark.usefixtures("no_recheck")
@@ -365,8 +365,8 @@ def test_poll_wakes_for_the_last_message_of_a_round(site: Site) -> None:
 
 
 def test_lost_ring_costs_time_only(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(polling, "_RECHECK_S", 0.5)
-    monkeypatch.setattr(wakeups, "_ring", lambda _: None)
+    monkeypatch.setattr(long_poll, "_RECHECK_S", 0.5)
+    monkeypatch.setattr(pubsub, "_ring", lambda _: None)
     answer, seconds = asyncio.run(_poll_while(site.signers[0], site.request))
     assert answer["requests"]
     assert seconds < 3
@@ -406,7 +406,7 @@ def test_polls_that_wait_hold_no_threads(site: Site) -> None:
     async def waiting() -> list[str]:
         polls = [asyncio.create_task(poll(signer)) for signer in site.signers for _ in range(3)]
         async with asyncio.timeout(9):
-            while sum(map(len, polling._polls.values())) < len(polls):
+            while sum(map(len, long_poll._polls.values())) < len(polls):
                 await asyncio.sleep(0.01)
         held = [each.name for each in threading.enumerate() if each.name.startswith("ThreadPoolExecutor")]
         await asyncio.gather(*polls)
@@ -430,7 +430,7 @@ def test_oldest_poll_of_a_node_makes_room(site: Site) -> None:
             return time.monotonic() - began
 
         polls = [asyncio.create_task(poll(bob))]
-        for _ in range(polling._MAX_POLLS + 2):
+        for _ in range(long_poll._MAX_POLLS + 2):
             polls.append(asyncio.create_task(poll(alice)))
             await asyncio.sleep(0.2)
         return await asyncio.gather(*polls)
@@ -438,7 +438,7 @@ def test_oldest_poll_of_a_node_makes_room(site: Site) -> None:
     seconds = asyncio.run(run())
     assert sum(each < 2.9 for each in seconds[1:]) == 2
     assert seconds[0] >= 3
-    assert alice.node_id not in polling._polls
+    assert alice.node_id not in long_poll._polls
 
 
 def test_a06_text_that_no_database_stores(site: Site) -> None:
@@ -459,7 +459,7 @@ def test_a_round_of_many_sessions_fits_into_a_call(site: Site) -> None:
 
 
 def test_no_more_starts_than_a_node_may_name(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(inbox, "MAX_CEREMONIES", 1)
+    monkeypatch.setattr(sync_response, "MAX_CEREMONIES", 1)
     first = site.started()
     vault = vaults.create_vault(
         actor=site.actor, organisation=site.organisation, name="Other", type="Org-Controlled"
@@ -474,7 +474,7 @@ def test_no_more_starts_than_a_node_may_name(site: Site, monkeypatch: pytest.Mon
 
 
 def test_a_change_of_shares_does_not_wait_behind_signatures(keyed: Site, monkeypatch) -> None:
-    monkeypatch.setattr(inbox, "MAX_CEREMONIES", 1)
+    monkeypatch.setattr(sync_response, "MAX_CEREMONIES", 1)
     signs = keyed.approve(keyed.request(**signing())).ceremonies.get()
     refresh = keyed.started(type="Refresh")
     [start] = sync(keyed.participants(signs)[0])["starts"]

@@ -2,12 +2,12 @@
 
 import pytest
 
-from tests.tss.nodes import Site, fresh, run_job
-from tests.tss.syncing import base64, lists, sync
+from tests.tss.node_api_client import base64, lists, sync
+from tests.tss.simulation import Site, fresh, run_job
 from tss import services
 from tss.jobs import JobKind
 from tss.models import ShareSet
-from tss.requests import groups
+from tss.services import group_changes
 from wire.abort import Abort
 from wire.envelope import ABORT
 
@@ -79,7 +79,7 @@ def test_told_only_holder_sees_the_request_and_its_end(site: Site) -> None:
     site.succeeded(recovery, type="KeyGenFromKeyGroup", source_group_id=str(site.group.id))
     lost, [spare] = site.signers[2], site.join("Spare")
     holder = site.group.holders.get(node=lost.node_id)
-    groups.replace_holder(actor=site.actor, holder=holder, new_tss_node_id=spare.node_id)
+    group_changes.replace_holder(actor=site.actor, holder=holder, new_tss_node_id=spare.node_id)
     request = site.request(type="Recovery", source_group_id=str(recovery.id))
     epochs = {str(site.group.id): 1}
     [offered] = sync(lost, epochs=epochs)["requests"]

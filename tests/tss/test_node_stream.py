@@ -11,13 +11,14 @@ from typing import Any
 import pytest
 from django.test import AsyncClient
 
-from runtime import stopping, wakeups
-from tests.tss.nodes import Signer, Site, and_close
-from tests.tss.syncing import SYNC, body, call
+from quorate.runtime import pubsub, shutdown
+from tests.tss.node_api_client import SYNC, body, call
+from tests.tss.simulation import Signer, Site, and_close
 from tss.models import Approval, TssRequest
-from tss.nodes import letters, stream
-from wire.canonical import canonical_bytes
-from wire.node_request import sign_request
+from tss.nodes import stream
+from tss.sync import push_events
+from wire.canonical_json import canonical_bytes
+from wire.node_request_signature import sign_request
 
 pytestmark = [pytest.mark.embedded, pytest.mark.django_db(transaction=True)]
 
@@ -50,7 +51,7 @@ def test_a_node_is_told_to_look_first_and_then_what_happens(site: Site) -> None:
             # Without a letter, as of what the site cannot put into one.
             await asyncio.to_thread(and_close(site.request))
             second = await anext(lines)
-            await asyncio.to_thread(and_close(lambda: wakeups.send({alice.node_id: '{"closed":[]}'})))
+            await asyncio.to_thread(and_close(lambda: pubsub.send({alice.node_id: '{"closed":[]}'})))
             # The site's first subscription to Redis rings everybody, too.
             async for third in lines:
                 if third != LOOK:
@@ -82,7 +83,7 @@ def test_a_site_that_is_told_to_stop_ends_its_streams(site: Site) -> None:
     before = signal.signal(signal.SIGTERM, lambda number, _frame: heard.append(number))
 
     async def run() -> None:
-        stopping.watch()
+        shutdown.watch()
         async with asyncio.timeout(PATIENCE):
             lines = listen(site.signers[0])
             assert await anext(lines) == LOOK
@@ -97,7 +98,7 @@ def test_a_site_that_is_told_to_stop_ends_its_streams(site: Site) -> None:
     finally:
         signal.signal(signal.SIGTERM, before)
         signal.signal(signal.SIGINT, interrupt)
-        stopping._told.clear()
+        shutdown._told.clear()
     assert heard == [signal.SIGTERM]
 
 
@@ -129,10 +130,10 @@ def test_several_nodes_hand_in_at_once(site: Site) -> None:
 def test_the_end_of_a_signature_goes_with_what_follows_or_soon_by_itself(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    end = letters.succeeded("00", TssRequest(digest="ab", state="Succeeded"), ["node"])["node"]
+    end = push_events.succeeded("00", TssRequest(digest="ab", state="Succeeded"), ["node"])["node"]
 
     async def taken(first: str, *later: str) -> list[str]:
-        letterbox = wakeups.Letterbox()
+        letterbox = pubsub.Letterbox()
         letterbox.ring(first)
         taking = asyncio.create_task(stream._next(letterbox, PATIENCE))
         for each in later:

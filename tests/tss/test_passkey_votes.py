@@ -7,20 +7,20 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from audit.models import AuditRow
-from tests.accounts.authenticator import PRESENT, Authenticator
-from tests.standing import standing
-from tests.tss.asking import member, own
-from tests.tss.nodes import SYSTEM, Signer, Site, fresh, submit_decision
-from tests.tss.syncing import lists, sync
+from quorate.audit.models import AuditRow
+from tests.fixture_cache import standing
+from tests.quorate.accounts.authenticator import PRESENT, Authenticator
+from tests.tss.node_api_client import lists, sync
+from tests.tss.request_helpers import member, own
+from tests.tss.simulation import SYSTEM, Signer, Site, fresh, submit_decision
 from tss import services
 from tss.documents import manifest_of
 from tss.errors import ItemRefused
 from tss.models import Approval, TssRequest
-from tss.nodes import cards, inbox
-from tss.reading.explain import explain
+from tss.nodes import cards, sync_response
+from tss.reports.explanation import explain
 from tss.representation import serialize_request
-from tss.requests.passkey_votes import vote
+from tss.voting.passkey_votes import vote
 from vaults.actors import Actor
 from vaults.errors import ServiceError
 from vaults.models import Node
@@ -51,9 +51,9 @@ def refused(signer: Signer, value: dict[str, Any]) -> str:
     return caught.value.code
 
 
-def told(signer: Signer, *known: str, **passkeys: str) -> inbox.News:
+def told(signer: Signer, *known: str, **passkeys: str) -> sync_response.News:
     """Return what the coordinator sends to a node that already knows these digests and votes."""
-    return inbox.read(signer.row, inbox.Ask(frozenset(known), {}, {}, passkeys))
+    return sync_response.read(signer.row, sync_response.Ask(frozenset(known), {}, {}, passkeys))
 
 
 def by(request: TssRequest) -> list[str]:
@@ -264,7 +264,7 @@ def test_t10_without_its_audit_row_a_vote_does_not_happen(
     def down(*args: object, **kwargs: object) -> None:
         raise OSError("the log's disk is full")
 
-    monkeypatch.setattr("audit.services.insert_sql", down)
+    monkeypatch.setattr("quorate.audit.services.insert_sql", down)
     with pytest.raises(OSError, match="disk is full"):
         alice.touch(request)
     assert fresh(request).version == version

@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 from django.db import transaction
 
-from audit import rationing
-from signers.vault import governance
+from quorate.audit import throttle
+from signers.workflow import governance_status
 from tests.tss.real_nodes import RealSite
 from tss.models import PolicyStatement
 from tss.nodes import policies
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def site(db, template, tmp_path) -> Iterator[RealSite]:
-    rationing.forget()
+    throttle.forget()
     made = RealSite.keyed(template, tmp_path / "nodes")
     yield made
     made.close()
@@ -34,7 +34,7 @@ def synchronise(site: RealSite, *names: str) -> None:
 
 def state(site: RealSite, name: str = "Alice") -> str:
     node = site.nodes[name]
-    return governance.of_vault(node.store, node.anchor(str(site.vault.id)))
+    return governance_status.of_vault(node.store, node.anchor(str(site.vault.id)))
 
 
 def test_r12_nodes_outside_main_learn_of_a_change_without_a_request(site: RealSite, monkeypatch) -> None:
@@ -92,7 +92,7 @@ def test_an_older_node_is_not_told_of_policy_news(site: RealSite, monkeypatch) -
     PolicyStatement.objects.update(has_news=True)
     alice = site.nodes["Alice"]
     with monkeypatch.context() as older:
-        older.setattr("signers.vault.outbox.__version__", "0.2.0")
+        older.setattr("signers.workflow.outbox.__version__", "0.2.0")
         alice.sync_once(0)
     assert alice.transport.answer.policy_news == ()
     alice.sync_once(0)

@@ -13,14 +13,14 @@ import pytest
 from django.db import connection, transaction
 from django.utils import timezone
 
-from audit import services as audit
-from tests.tss.books import check_books
-from tests.tss.nodes import Signer, Site, drive, fresh, submit_envelope
+from quorate.audit import services as audit
+from tests.tss.consistency import check_books
 from tests.tss.racing import FEWER_ROUNDS, ROUNDS, racers
+from tests.tss.simulation import Signer, Site, drive, fresh, submit_envelope
 from tests.tss.submitting import Rounds, hand_in, vote
 from tests.tss.test_signing import signing
 from tss import jobs, services
-from tss.ceremonies import driver, opening, supervisor
+from tss.ceremonies import driver, startup, supervisor
 from tss.errors import ItemRefused
 from tss.jobs import JobKind
 from tss.models import (
@@ -33,7 +33,7 @@ from tss.models import (
     ShareSet,
     TssRequest,
 )
-from tss.requests import schedule
+from tss.services import scheduled_refresh
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Group, RowCount
@@ -283,7 +283,9 @@ def test_t06_sweepers_that_ask_for_a_scheduled_refresh(keyed: Site, rounds: int)
     with racers(3) as run:
         for number in range(1, rounds + 1):
             Group.objects.filter(pk=keyed.group.pk).update(next_refresh_at=timezone.now())
-            run.race(schedule.refresh_due, schedule.refresh_due, schedule.refresh_due)
+            run.race(
+                scheduled_refresh.refresh_due, scheduled_refresh.refresh_due, scheduled_refresh.refresh_due
+            )
             assert TssRequest.objects.filter(type="Refresh").count() == number
             clear(keyed, TssRequest.objects.filter(type="Refresh").latest("created_at"))
 
@@ -319,7 +321,7 @@ def test_workers_whose_turns_overlap(site: Site, rounds: int) -> None:
     with racers(3) as run:
         for _ in range(rounds):
             request = site.approved()
-            run.race(*[lambda: opening.start(request.id)] * 3)  # noqa: B023
+            run.race(*[lambda: startup.start(request.id)] * 3)  # noqa: B023
             one_outcome(request, "Running")
             clear(site, request)
 

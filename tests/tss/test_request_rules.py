@@ -4,8 +4,8 @@ from typing import Any
 
 from django.utils import timezone
 
-from tests.tss.asking import SOURCE, SOURCE_NODES, TARGET, ids, intent, member, own, policy, refused
-from tests.tss.nodes import Site
+from tests.tss.request_helpers import SOURCE, SOURCE_NODES, TARGET, ids, intent, member, own, policy, refused
+from tests.tss.simulation import Site
 from tss.models import TssRequest
 from vaults.actors import Actor
 from vaults.errors import ErrorCode

@@ -10,7 +10,7 @@ from django.contrib.auth.models import User
 from django.db import IntegrityError, transaction
 from django.utils import timezone
 
-from tests.tss.nodes import SYSTEM, Site, fresh, run_job
+from tests.tss.simulation import SYSTEM, Site, fresh, run_job
 from tss import jobs, selectors, services, tasks
 from tss.documents import intent_of, manifest_of
 from tss.jobs import JobKind
@@ -22,7 +22,7 @@ from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node
-from wire.policy import VaultPolicy
+from wire.vault_policy import VaultPolicy
 
 pytestmark = pytest.mark.embedded
 

@@ -2,14 +2,14 @@
 
 import pytest
 
-from audit import services as audit
 from mpc.certificate import Certificate
-from tests.tss.nodes import Signer, Site, drive, fresh
+from quorate.audit import services as audit
+from tests.tss.simulation import Signer, Site, drive, fresh
 from tss import proofs
 from tss.documents import context_of, intent_of, manifest_of
 from tss.models import Ceremony, RequestEvent, ShareSet
-from tss.requests import groups
-from vaults import counts, selectors
+from tss.services import group_changes
+from vaults import row_counts, selectors
 from vaults import services as vaults
 from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, RootKey
 
@@ -80,7 +80,7 @@ def test_reshare_changes_members_threshold_names_and_totals(keyed: Site) -> None
     alice, bob, carol = keyed.signers
     dave, erin = keyed.join("Holder D", "Holder E")
     scope = selectors.holders_scope(keyed.vault.id)
-    total = counts.total(scope)
+    total = row_counts.total(scope)
     choice = vaults.HolderChoice
     holders = [
         choice(alice.node_id),
@@ -98,7 +98,7 @@ def test_reshare_changes_members_threshold_names_and_totals(keyed: Site) -> None
         (dave.node_id, "Holder D", True, "Valid"),
         (erin.node_id, "Holder E", False, "Valid"),
     ]
-    assert counts.total(scope) == total + 1
+    assert row_counts.total(scope) == total + 1
     # The new set deals the next one; the node that left is asked no more.
     ceremony = keyed.started(type="Refresh")
     assert bob.node_id not in [each.node_id for each in context_of(ceremony).participants]
@@ -112,7 +112,7 @@ def test_d01_recovery_gives_a_lost_holders_place_to_a_spare_node(keyed: Site) ->
     before = root_keys(keyed)
     [spare] = keyed.join("Spare")
     holder = keyed.group.holders.get(node=lost.node_id)
-    groups.replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=spare.node_id)
+    group_changes.replace_holder(actor=keyed.actor, holder=holder, new_tss_node_id=spare.node_id)
     request = keyed.succeeded(type="Recovery", source_group_id=str(source.id))
     # R17: the lost holder's node is told, too.
     assert request.voters.filter(node=lost.node_id, source=False, target=False).exists()

@@ -5,18 +5,8 @@ from typing import Any
 
 import pytest
 
-from tests.tss.asking import (
-    SOURCE,
-    TARGET,
-    ids,
-    intent,
-    policy,
-    refused,
-    replaced,
-    set_of,
-    sides,
-)
-from tests.tss.nodes import SYSTEM, Site
+from tests.tss.request_helpers import SOURCE, TARGET, ids, intent, policy, refused, replaced, set_of, sides
+from tests.tss.simulation import SYSTEM, Site
 from tests.vaults.conftest import enrol
 from tss.documents import manifest_of
 from vaults import services as vaults

@@ -5,13 +5,13 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from tests.tss.nodes import Site, submit_envelope
+from quorate.webhooks import event_feed
+from quorate.webhooks.models import OutboxEvent
+from tests.tss.simulation import Site, submit_envelope
+from tss import retention
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, Message, RequestEvent
-from tss.requests import retention
 from vaults.models import SignedRequest
-from webhooks import feed
-from webhooks.models import OutboxEvent
 
 pytestmark = pytest.mark.embedded
 
@@ -60,6 +60,6 @@ def test_old_events_go_but_the_newest(site: Site) -> None:
     """A stream whose reader knows its number goes on after a silent month."""
     site.request()
     OutboxEvent.objects.update(created_at=timezone.now() - timedelta(days=31))
-    newest = feed.newest_sequence()
+    newest = event_feed.newest_sequence()
     assert retention.prune()["events"] >= 1
     assert [event.sequence for event in OutboxEvent.objects.all()] == [newest]

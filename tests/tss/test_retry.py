@@ -5,9 +5,9 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from tests.tss.asking import policy
-from tests.tss.books import check_books
-from tests.tss.nodes import Site, fresh, run_job
+from tests.tss.consistency import check_books
+from tests.tss.request_helpers import policy
+from tests.tss.simulation import Site, fresh, run_job
 from tss import services
 from tss.ceremonies import supervisor
 from tss.jobs import JobKind

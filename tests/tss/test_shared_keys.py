@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from tests.standing import standing
-from tests.tss.nodes import Site, fresh
+from tests.fixture_cache import standing
+from tests.tss.simulation import Site, fresh
 from tests.vaults.client import Client, Reply
 from tests.vaults.conftest import ACTOR
 from tss.models import TssRequest

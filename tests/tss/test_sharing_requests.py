@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from tests.tss.asking import (
+from tests.tss.request_helpers import (
     SOURCE,
     SOURCE_NODES,
     TARGET,
@@ -17,10 +17,10 @@ from tests.tss.asking import (
     set_of,
     sides,
 )
-from tests.tss.nodes import Signer, Site, fresh
+from tests.tss.simulation import Signer, Site, fresh
 from tss.documents import manifest_of
 from tss.models import TssRequest
-from tss.requests import groups
+from tss.services import group_changes
 from vaults import services as vaults
 from vaults.errors import ErrorCode
 from vaults.models import Group, Node
@@ -186,7 +186,7 @@ def test_key_gen_into_a_second_main_group(keyed: Site) -> None:
 
 
 def test_deleted_groups_are_unknown(keyed: Site, signing_group: Group) -> None:
-    groups.delete_group(actor=keyed.actor, group=signing_group)
+    group_changes.delete_group(actor=keyed.actor, group=signing_group)
     assert refused(keyed, group=signing_group, type="Refresh").code is ErrorCode.NOT_FOUND
 
 

@@ -10,22 +10,22 @@ from mpc.curves import SECP256K1
 from mpc.ecdsa_messages import announced_bytes
 from mpc.errors import UnknownFault
 from mpc.signing import Tweak
-from tests.tss.asking import ids, intent, member, own, policy, refused, set_of, sides
-from tests.tss.books import check_books
-from tests.tss.nodes import Signer, Site, drive, fresh
+from tests.tss.consistency import check_books
+from tests.tss.request_helpers import ids, intent, member, own, policy, refused, set_of, sides
+from tests.tss.simulation import Signer, Site, drive, fresh
 from tss import jobs
-from tss.ceremonies import blame, opening, signatures, supervisor
+from tss.ceremonies import blame, signatures, startup, supervisor
 from tss.ceremonies.attempts import Blamed, dealers_for
 from tss.ceremonies.supervisor import conclude_signing
 from tss.documents import intent_of, signing_context_of
 from tss.errors import ItemRefused
 from tss.models import Ceremony, TssRequest
-from tss.reading.explain import explain
-from tss.requests import decisions
+from tss.reports.explanation import explain
+from tss.voting import node_decisions
 from vaults.actors import Actor
 from vaults.errors import ErrorCode
 from vaults.models import Group
-from wire.batch import PROTOCOLS, Batch, BatchItem
+from wire.sign_batch import PROTOCOLS, Batch, BatchItem
 
 pytestmark = [pytest.mark.embedded, pytest.mark.paired]
 
@@ -156,7 +156,7 @@ def test_t01_an_approval_counts_whatever_keeps_the_ceremony_from_beginning(
         raise RuntimeError("a fault of ours")
 
     with monkeypatch.context() as patch:
-        patch.setattr(opening, step, fail)
+        patch.setattr(startup, step, fail)
         request = keyed.approved(**signing())
     assert (request.state, request.approvals.count()) == ("Approved", 2)
     assert keyed.sign(keyed.start(request)).state == "Succeeded"
@@ -357,4 +357,4 @@ def test_t08_a_node_of_older_software_leaves_the_request_to_the_others(keyed: Si
 
 def refuse(signer: Signer, request: TssRequest, code: str) -> None:
     value = {"digest": request.digest, "code": code, "message": "as a node would say"}
-    decisions.refuse(node=signer.row, value=value)
+    node_decisions.refuse(node=signer.row, value=value)

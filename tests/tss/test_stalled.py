@@ -7,16 +7,15 @@ import pytest
 from django.utils import timezone
 from pytest_django import Settings
 
-from audit import services as audit
-from tests.standing import standing
-from tests.tss.asking import TARGET, refused, replaced
-from tests.tss.books import check_books
-from tests.tss.nodes import Signer, Site, drive, fresh, submit_envelope
-from tss import services
+from quorate.audit import services as audit
+from tests.fixture_cache import standing
+from tests.tss.consistency import check_books
+from tests.tss.request_helpers import TARGET, refused, replaced
+from tests.tss.simulation import Signer, Site, drive, fresh, submit_envelope
+from tss import retention, services
 from tss.ceremonies import supervisor
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Message, RequestEvent, SetStatement, ShareSet, State, TssRequest
-from tss.requests import retention
 from tss.requests.lifecycle import STOPPABLE
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group

@@ -2,9 +2,9 @@
 
 import pytest
 
-from audit.models import AuditRow
-from tests.tss.nodes import Site
-from tss.ceremonies import statements
+from quorate.audit.models import AuditRow
+from tests.tss.simulation import Site
+from tss.ceremonies import share_statements
 from tss.errors import ItemRefused
 from tss.models import Ceremony, SetStatement
 from wire.fields import WireError
@@ -81,7 +81,7 @@ def test_statement_is_its_own_nodes_about_its_own_set(keyed: Site, old: Ceremony
     assert refused(keyed, old, "erased", node_id=bob.node_id) == "foreign_node"
     forged = {**alice.statement(old, "erased"), "time": 7}
     with pytest.raises(ItemRefused) as caught:
-        statements.accept(node=alice.row, value=forged)
+        share_statements.accept(node=alice.row, value=forged)
     assert caught.value.code == "bad_signature"
     with pytest.raises(WireError):
-        statements.accept(node=alice.row, value={**forged, "state": "lost"})
+        share_statements.accept(node=alice.row, value={**forged, "state": "lost"})

@@ -10,16 +10,17 @@ import pytest
 from django.db import OperationalError, connection
 from django.utils import timezone
 
-from runtime import wakeups
-from tests.tss.books import check_books
-from tests.tss.nodes import SYSTEM, Signer, Site, drive, fresh, submit_envelope
+from quorate.runtime import pubsub
+from tests.tss.consistency import check_books
+from tests.tss.node_api_client import base64
+from tests.tss.simulation import SYSTEM, Signer, Site, drive, fresh, submit_envelope
 from tests.tss.submitting import Rounds, hand_in, vote
-from tests.tss.syncing import base64
 from tests.tss.test_signing import signing
 from tss import services
 from tss.ceremonies import signatures, supervisor
 from tss.models import Approval, Ceremony, Message, SigningResult, TssRequest
-from tss.requests import decisions, lifecycle, voting
+from tss.requests import lifecycle
+from tss.voting import counting, node_decisions
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Group, Node
 from wire.abort import Abort
@@ -55,10 +56,10 @@ def before_the_lock(change: Callable[[], object]) -> Iterator[None]:
     def cast_all(votes):
         patch.undo()
         change()
-        return voting.cast_all(votes)
+        return counting.cast_all(votes)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(decisions, "cast_all", cast_all)
+        patch.setattr(node_decisions, "cast_all", cast_all)
         yield
 
 
@@ -130,7 +131,7 @@ def test_an_approval_that_was_refused_is_not_kept(keyed: Site, monkeypatch: pyte
 
     request, alice = keyed.request(**signing()), keyed.signers[0]
     with monkeypatch.context() as patch:
-        patch.setattr(voting, "_approve", spoilt)
+        patch.setattr(counting, "_approve", spoilt)
         assert vote(alice, request) == ["malformed"]
     assert vote(alice, request) == []
     assert request.approvals.count() == 1
@@ -139,7 +140,7 @@ def test_an_approval_that_was_refused_is_not_kept(keyed: Site, monkeypatch: pyte
 def test_a_complete_round_is_pushed_to_the_participants(keyed: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     ceremony, rounds = running(keyed)
     letters: list[dict[str, str]] = []
-    monkeypatch.setattr(wakeups, "send", letters.append)
+    monkeypatch.setattr(pubsub, "send", letters.append)
     assert not any(hand_in(signer, messages=[envelope]) for signer, envelope in rounds.in_order)
     assert fresh(ceremony.request).state == "Succeeded"
     for (signer, _), (_, of_other) in zip(rounds.said[0], reversed(rounds.said[0]), strict=True):
@@ -151,7 +152,7 @@ def test_a_complete_round_is_pushed_to_the_participants(keyed: Site, monkeypatch
 def test_nodes_fetch_a_round_that_is_too_large_to_push(keyed: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     ceremony, rounds = running(keyed)
     letters: list[dict[str, str]] = []
-    monkeypatch.setattr(wakeups, "send", letters.append)
+    monkeypatch.setattr(pubsub, "send", letters.append)
     monkeypatch.setattr("tss.ceremonies.rounds._MAX_PUSHED_BODY", 0)
     assert not any(hand_in(signer, messages=[envelope]) for signer, envelope in rounds.in_order)
     assert dict.fromkeys(ceremony.dealers, "") in letters

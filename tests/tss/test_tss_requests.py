@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 from django.db import connections
 
+from quorate.webhooks.models import OutboxEvent
 from tests.vaults.client import Reply
 from tests.vaults.conftest import Tenant
 from tss.models import TssRequest
 from vaults.models import Group, GroupStatus
-from webhooks.models import OutboxEvent
 
 # The database decides these races and refusals: both databases have to.
 pytestmark = pytest.mark.embedded

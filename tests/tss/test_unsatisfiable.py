@@ -3,14 +3,14 @@
 import pytest
 from django.db import transaction
 
-from tests.tss.asking import replaced
-from tests.tss.books import check_books
-from tests.tss.nodes import Site, fresh, run_job
+from tests.tss.consistency import check_books
+from tests.tss.request_helpers import replaced
+from tests.tss.simulation import Site, fresh, run_job
 from tss import jobs, services
 from tss.jobs import JobKind
 from tss.models import Ceremony, TssRequest
-from tss.requests import groups
-from tss.requests.obstacles import obstacle
+from tss.requests.preconditions import obstacle
+from tss.services import group_changes
 from vaults import services as vaults
 from vaults.errors import ServiceError
 from vaults.models import Group
@@ -113,7 +113,7 @@ def test_r16_promotion_takes_the_main_group_away_from_others(keyed: Site, signin
 def test_group_of_an_open_request_is_not_deleted(keyed: Site) -> None:
     request = sharing(keyed, "Dora", "Erin")
     with pytest.raises(ServiceError, match=request.id):
-        groups.delete_group(actor=keyed.actor, group=request.target_group)
+        group_changes.delete_group(actor=keyed.actor, group=request.target_group)
     assert fresh(request).state == "AwaitingApproval"
 
 

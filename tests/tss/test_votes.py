@@ -8,10 +8,10 @@ from django.utils import timezone
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from audit.models import AuditRow
-from tests.tss.asking import member, own, replaced
-from tests.tss.books import check_books
-from tests.tss.nodes import Signer, Site, fresh, submit_decision
+from quorate.audit.models import AuditRow
+from tests.tss.consistency import check_books
+from tests.tss.request_helpers import member, own, replaced
+from tests.tss.simulation import Signer, Site, fresh, submit_decision
 from tss import jobs
 from tss.documents import intent_of
 from tss.errors import ItemRefused
@@ -21,7 +21,7 @@ from tss.representation import serialize_request
 from vaults.actors import Actor
 from vaults.models import Group
 from wire.approval import Approval as WireApproval
-from wire.canonical import canonical_bytes
+from wire.canonical_json import canonical_bytes
 from wire.fields import WireError
 from wire.intent import intent_digest
 

@@ -13,8 +13,8 @@ from coincurve import PrivateKey
 from nacl.signing import SigningKey, VerifyKey
 
 from config.asgi import application
-from config.layers.response_signing import public_key
-from tests.vaults.conformance import conforms
+from config.middleware.response_signing import public_key
+from tests.vaults.openapi_conformance import conforms
 
 
 def double_sha256(data: bytes) -> bytes:

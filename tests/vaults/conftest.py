@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from audit import rationing
-from tests.standing import standing
+from quorate.audit import throttle
+from tests.fixture_cache import standing
 from tests.vaults.client import Client
 from tests.wire.builders import card
 from vaults import services
@@ -117,7 +117,7 @@ def documented_parameters(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def tenant(transactional_db: None) -> Tenant:
     # Audit throttling is per process and would outlive a test.
-    rationing.forget()
+    throttle.forget()
     return standing(make_tenant, "acme")
 
 

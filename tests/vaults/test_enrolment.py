@@ -6,13 +6,13 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from audit.models import AuditRow
+from quorate.audit.models import AuditRow
+from quorate.webhooks.models import OutboxEvent
 from tests.vaults.conftest import ACTOR, Tenant, enrol
 from tests.wire.builders import card
 from vaults import services
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import EnrolmentCode, Node
-from webhooks.models import OutboxEvent
 
 # The database decides these races and refusals: both databases have to.
 pytestmark = pytest.mark.embedded

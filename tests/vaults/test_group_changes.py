@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from audit.models import AuditRow
+from quorate.audit.models import AuditRow
+from quorate.webhooks.models import OutboxEvent
 from tests.vaults.client import Reply
 from tests.vaults.conftest import ACTOR, Tenant, enrol
 from tests.vaults.test_replay import in_parallel
@@ -12,7 +13,6 @@ from tss.models import TssRequest
 from vaults import services
 from vaults.errors import ServiceError
 from vaults.models import Group, GroupStatus, Holder, Node
-from webhooks.models import OutboxEvent
 
 # The database decides these races and refusals: both databases have to.
 pytestmark = pytest.mark.slow

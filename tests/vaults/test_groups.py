@@ -4,10 +4,10 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
+from quorate.webhooks.models import OutboxEvent
 from tests.vaults.conftest import Tenant, enrol
 from vaults import representation, selectors
 from vaults.models import Group, GroupStatus, Holder, KeyShareGroup, Node, Organisation, Vault
-from webhooks.models import OutboxEvent
 from wire.manifest import Manifest
 
 

@@ -7,17 +7,17 @@ from datetime import timedelta
 
 import pytest
 
-from audit.models import AuditRow
+from quorate.audit.models import AuditRow
+from quorate.webhooks.models import OutboxEvent
 from tests.vaults.client import now_ms, send_and_lose_the_answer
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.test_replay import in_parallel
 from tests.vaults.test_scopes import key_of
 from tss.models import TssRequest
-from tss.requests.retention import prune
+from tss.retention import prune
 from vaults import services
 from vaults.models import Project, SignedRequest, Vault
 from vaults.scopes import ALL_SCOPES
-from webhooks.models import OutboxEvent
 
 # The database decides these races: both databases have to.
 pytestmark = pytest.mark.embedded

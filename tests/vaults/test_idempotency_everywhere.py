@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from audit.models import AuditRow
+from quorate.audit.models import AuditRow
 from tests.vaults.client import Client, SignedCall, now_ms, send_and_lose_the_answer
 from tests.vaults.conftest import ACTOR, VAULT_CREATED, Tenant, enrol
 from tests.vaults.test_replay import in_parallel

@@ -6,7 +6,7 @@ from tests.vaults.conftest import Tenant
 from vaults.errors import ServiceError
 from vaults.models import Holder
 from vaults.services.holder_names import holder_names
-from vaults.text import read_name
+from vaults.text_validation import read_name
 
 ACCENT = "Tre\u0301sor"
 

@@ -7,20 +7,20 @@ from typing import Any
 import pytest
 from django.conf import settings
 
-from audit.models import AuditRow
 from bin._bootstrap import ROOT
+from quorate.audit.models import AuditRow
+from tests.chains.evm_builders import BOOK
 from tests.vaults.client import Client
 from tests.vaults.conftest import ACTOR, Tenant
 from tests.vaults.test_replay import in_parallel
-from tests.wire.payments import BOOK
 from tss.models import TssRequest
-from tss.requests import groups
+from tss.services import group_changes
 from vaults import selectors, services
 from vaults.errors import ServiceError
 from vaults.models import RootKey, Vault
 from vaults.scopes import READ_SCOPES
 from wire.intent import TYPES
-from wire.policy import VaultPolicy
+from wire.vault_policy import VaultPolicy
 
 # The database decides these races and refusals: both databases have to.
 pytestmark = pytest.mark.slow
@@ -175,7 +175,7 @@ def test_r12_no_change_by_a_caller_that_read_the_vault_before_there_was_a_key(
     read = selectors.get_vault(organisation=tenant.organisation, vault_id=str(Vault.objects.get().pk))
     RootKey.objects.create(vault=read, curve="ED25519", root_extended_public_key="xpub")
     with pytest.raises(ServiceError, match="the vault has a key"):
-        groups.set_first_policy(actor=ACTOR, vault=read, changes={"erase_grace": 0})
+        group_changes.set_first_policy(actor=ACTOR, vault=read, changes={"erase_grace": 0})
 
 
 def test_changing_needs_the_right_to(tenant: Tenant, path: str) -> None:

@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
+from quorate.webhooks.models import OutboxEvent
 from tests.vaults.conftest import Tenant
 from vaults.models import Organisation, RootKey, Vault
-from webhooks.models import OutboxEvent
 
 
 def test_project_shape_and_update(tenant: Tenant) -> None:

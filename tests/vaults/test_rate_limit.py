@@ -9,7 +9,7 @@ import pytest
 import redis
 from django.conf import LazySettings
 
-from runtime import rates
+from quorate.runtime import rate_limiter
 from tests.services.server import free_port
 from tests.vaults.client import SignedCall
 from tests.vaults.conftest import Tenant, make_tenant
@@ -23,7 +23,7 @@ HOUR_US = 3_600_000_000
 
 @pytest.fixture(autouse=True)
 def fresh(own_rates: None, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rates, "_redis_away_until", 0.0)
+    monkeypatch.setattr(rate_limiter, "_redis_away_until", 0.0)
 
 
 @pytest.fixture
@@ -41,9 +41,9 @@ def use_up(name: str, settings: LazySettings) -> None:
     if url := settings.QUORATE.get("REDIS_URL"):
         client = redis.Redis.from_url(url)
         seconds, microseconds = client.time()
-        client.set(f"{rates._PREFIX}{name}", seconds * 1_000_000 + microseconds + HOUR_US)
+        client.set(f"{rate_limiter._PREFIX}{name}", seconds * 1_000_000 + microseconds + HOUR_US)
     else:
-        rates._local._full[name] = time.monotonic_ns() // 1000 + HOUR_US
+        rate_limiter._local._full[name] = time.monotonic_ns() // 1000 + HOUR_US
 
 
 def test_beyond_the_burst_429_with_retry_after(tenant: Tenant, other: Tenant, settings: LazySettings) -> None:
@@ -85,10 +85,13 @@ def test_all_processes_count_together(tenant: Tenant, settings: LazySettings) ->
     allowed: list[int] = []
 
     def call() -> None:
-        script = redis.Redis.from_url(settings.QUORATE["REDIS_URL"]).register_script(rates._SCRIPT)
+        script = redis.Redis.from_url(settings.QUORATE["REDIS_URL"]).register_script(rate_limiter._SCRIPT)
         for _ in range(10):
             # Ten at once, one an hour.
-            if int(script(keys=[f"{rates._PREFIX}{tenant.api_key.id}"], args=[HOUR_US, 10 * HOUR_US])) == 0:
+            if (
+                int(script(keys=[f"{rate_limiter._PREFIX}{tenant.api_key.id}"], args=[HOUR_US, 10 * HOUR_US]))
+                == 0
+            ):
                 allowed.append(1)
 
     threads = [threading.Thread(target=call) for _ in range(2)]
@@ -103,12 +106,12 @@ def test_nobody_waits_for_a_clock_that_was_set_back(settings: LazySettings) -> N
     """By ten minutes: that of Redis, by which the buckets are kept."""
     if "REDIS_URL" not in settings.QUORATE:
         pytest.skip("no Redis, and a clock that is never set")
-    client, key = redis.Redis.from_url(settings.QUORATE["REDIS_URL"]), f"{rates._PREFIX}set back"
+    client, key = redis.Redis.from_url(settings.QUORATE["REDIS_URL"]), f"{rate_limiter._PREFIX}set back"
     client.set(key, (client.time()[0] + 600) * 1_000_000)
 
     def wait() -> int:
         # Five at once, one a millisecond.
-        return int(client.register_script(rates._SCRIPT)(keys=[key], args=[1000, 5000]))
+        return int(client.register_script(rate_limiter._SCRIPT)(keys=[key], args=[1000, 5000]))
 
     first = wait()
     assert 0 < first <= 5000
@@ -119,7 +122,7 @@ def test_nobody_waits_for_a_clock_that_was_set_back(settings: LazySettings) -> N
 def test_calls_come_back_with_time(monkeypatch: pytest.MonkeyPatch) -> None:
     now = 1_000_000_000_000
     monkeypatch.setattr("time.monotonic_ns", lambda: now)
-    bucket, rate = rates._Local(), rates._Rate(each=100_000, capacity=300_000)
+    bucket, rate = rate_limiter._Local(), rate_limiter._Rate(each=100_000, capacity=300_000)
     assert [bucket.wait("key", rate) for _ in range(4)] == [0, 0, 0, 100_000]
     now += 100_000_000
     assert [bucket.wait("key", rate) for _ in range(2)] == [0, 100_000]

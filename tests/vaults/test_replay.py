@@ -6,14 +6,14 @@ from datetime import timedelta
 import pytest
 from django.db import connections
 
-from audit.models import AuditRow
+from quorate.audit.models import AuditRow
+from quorate.webhooks.models import OutboxEvent
 from tests.vaults.client import Client, Reply, SignedCall
 from tests.vaults.conftest import ACTOR, Tenant
-from tss.requests.retention import prune
+from tss.retention import prune
 from vaults import services
 from vaults.models import ApiKey, RowCount, SignedRequest, Vault
 from vaults.scopes import ALL_SCOPES, READ_SCOPES
-from webhooks.models import OutboxEvent
 
 # The database decides these races and refusals: both databases have to.
 pytestmark = pytest.mark.embedded

@@ -6,7 +6,7 @@ import pytest
 from coincurve import PrivateKey
 from django.utils import timezone
 
-from audit.models import AuditRow
+from quorate.audit.models import AuditRow
 from tests.vaults.client import Client, SignedCall, double_sha256, now_ms, send
 from tests.vaults.conftest import ACTOR, Tenant
 from vaults import services

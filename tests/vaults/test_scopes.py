@@ -2,10 +2,10 @@
 
 import pytest
 
-from audit.models import AuditRow
+from quorate.audit.models import AuditRow
 from tests.vaults.client import Client, Reply, SignedCall, send
-from tests.vaults.conformance import document
 from tests.vaults.conftest import ACTOR, Tenant
+from tests.vaults.openapi_conformance import document
 from tests.vaults.test_tenants import UNKNOWN
 from vaults import services
 from vaults.models import Member, Node

@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 from django.urls import URLPattern, URLResolver, get_resolver
 
-from audit.models import AuditRow
-from tests.vaults.conformance import document, resolved
+from quorate.audit.models import AuditRow
+from quorate.webhooks.models import Delivery, WebhookEndpoint
 from tests.vaults.conftest import Tenant
+from tests.vaults.openapi_conformance import document, resolved
 from tss.models import TssRequest
 from vaults.models import Group, Project, Vault
-from webhooks.models import Delivery, WebhookEndpoint
 
 # The database decides these races and refusals: both databases have to.
 pytestmark = [pytest.mark.embedded, pytest.mark.slow]

@@ -18,10 +18,10 @@ from embit import bip32 as independent
 
 from mpc.curves import ED25519
 from mpc.xprv import ExtendedPrivateKey
-from signers.backups import file, nodes
+from signers.backups import backup_restore, file_format
 from signers.backups.contents import Contents
-from signers.store.sealing import password
-from tests.live.secrets import Search
+from signers.store.encryption import password
+from tests.live.secret_search import Search
 from tests.signers.world import VAULT, World
 from verifier import quorate_recover, quorate_verify
 from verifier.quorate_recover import Backup, PrivateKey, Share, quorums
@@ -45,8 +45,8 @@ class Desk:
     def keep(self, world: World, name: str, path: str = "") -> None:
         """A backup of the node, under a password of its own."""
         place = self.folder / (path or name)
-        nodes.make(world.nodes[name], place, password(f"password of {name}"), CHEAP)
-        contents = Contents.parse(file.read(place).open(password(f"password of {name}")), name)
+        backup_restore.make(world.nodes[name], place, password(f"password of {name}"), CHEAP)
+        contents = Contents.parse(file_format.read(place).open(password(f"password of {name}")), name)
         self.secrets[f"identity of {name}"] = contents.identity[:32]
         for saved in contents.shares:
             for number, secret in enumerate(saved.share.secret_shares):
@@ -202,8 +202,8 @@ def test_a_backup_is_whole_however_editors_and_mail_have_saved_it(
     changed = change(data)
     assert changed != data
     (desk.folder / "alice.changed").write_bytes(changed)
-    contents = file.read(desk.folder / "alice").open(password("password of alice"))
-    assert file.read(desk.folder / "alice.changed").open(password("password of alice")) == contents
+    contents = file_format.read(desk.folder / "alice").open(password("password of alice"))
+    assert file_format.read(desk.folder / "alice.changed").open(password("password of alice")) == contents
     opened = quorate_recover.read_backup("alice", changed).open("password of alice")
     assert opened == json.loads(contents)
 
@@ -234,10 +234,10 @@ def test_n15_a_wrong_password_is_told_from_a_damaged_file(desk: Desk) -> None:
 
 def rewritten(desk: Desk, name: str, change: Callable[[dict[str, Any]], None]) -> None:
     """The holder's file with another share in it, by somebody who knows its password: NAME.forged."""
-    opened, secret = file.read(desk.folder / name), password(f"password of {name}")
+    opened, secret = file_format.read(desk.folder / name), password(f"password of {name}")
     contents = json.loads(opened.open(secret))
     change(contents["shares"][0])
-    forged = file.encode(opened.label, json.dumps(contents).encode(), secret, CHEAP)
+    forged = file_format.encode(opened.label, json.dumps(contents).encode(), secret, CHEAP)
     (desk.folder / f"{name}.forged").write_bytes(forged)
 
 

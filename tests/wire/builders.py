@@ -13,11 +13,10 @@ from nacl.public import PrivateKey
 from nacl.signing import SigningKey
 
 from mpc.signing import Tweak
-from wire.anchor import Anchor
 from wire.approval import APPROVE, Approval
-from wire.batch import Batch, BatchItem
-from wire.checkpoint import SEEN, Checkpoint, Witness
-from wire.identity import HolderCard
+from wire.audit_checkpoint import SEEN, Checkpoint, Witness
+from wire.ceremony_context import protocols_of
+from wire.holder_card import HolderCard
 from wire.intent import (
     CURVES,
     ERASE,
@@ -41,11 +40,12 @@ from wire.intent import (
     RetiredSets,
 )
 from wire.introduction import Introduction
+from wire.key_import_export import Importer, Recipient
 from wire.manifest import Manifest
-from wire.policy import VaultPolicy
-from wire.session import protocols_of
-from wire.set_statement import SetStatement
-from wire.transfer import Importer, Recipient
+from wire.share_set_statement import SetStatement
+from wire.sign_batch import Batch, BatchItem
+from wire.trust_anchor import Anchor
+from wire.vault_policy import VaultPolicy
 
 NOW = 1_700_000_000_000
 # The key that signs audit log checkpoints, and the key of the node that countersigns them.

@@ -10,13 +10,13 @@ from embit.descriptor import Descriptor
 from embit.networks import NETWORKS
 from nacl.signing import SigningKey
 
+from chains.address_types import KINDS
+from chains.bitcoin.descriptors import for_electrum, with_checksum
 from mpc.base58 import b58encode
 from mpc.curves import ED25519, SECP256K1
 from mpc.xpub import COBO, ExtendedPublicKey, parse_path
-from signers import hierarchy
+from signers import hd_keys
 from wire.address_list import MAX_COUNT, Wanted, address_list
-from wire.address_types import KINDS
-from wire.descriptors import for_electrum, with_checksum
 from wire.fields import WireError
 
 ROOT = ExtendedPublicKey("secp256k1", SECP256K1.base_multiply(b"\x07" * 32).encoded, b"\x11" * 32)
@@ -56,21 +56,21 @@ def listed(*, chain: str, **wanted: Any) -> dict[str, Any]:
 )
 def test_published_addresses(chain: str, type: str, account: str, expected: list[str]) -> None:
     """These wallets have hardened steps, so the list begins below them."""
-    master = hierarchy.master_key(hierarchy.seed_of(MNEMONIC))
-    above = hierarchy.descendant(master, hierarchy.parse_path(account)).public
+    master = hd_keys.master_key(hd_keys.seed_of(MNEMONIC))
+    above = hd_keys.descendant(master, hd_keys.parse_path(account)).public
     answer = address_list([above], Wanted(chain=chain, type=type, path="m", count=len(expected)))
     assert [each["address"] for each in answer["addresses"]] == expected
 
 
 def test_the_published_address_on_solana() -> None:
     """Of the same mnemonic; no list has it, since all steps to it are hardened."""
-    path = hierarchy.parse_path("m/44h/501h/0h/0h")
-    key = SigningKey(hierarchy.ed25519_seed(hierarchy.seed_of(MNEMONIC), path)).verify_key.encode()
+    path = hd_keys.parse_path("m/44h/501h/0h/0h")
+    key = SigningKey(hd_keys.ed25519_seed(hd_keys.seed_of(MNEMONIC), path)).verify_key.encode()
     assert KINDS["sol"]["ed25519"].address(key) == "HAgk14JpMQLgt6rVgv7cBQFJWFto5Dqxi472uT3DKpqk"
 
 
 def test_an_ed25519_child_as_an_independent_implementation_derives_it() -> None:
-    # tests/mpc/test_mpc_xpub.py: the key at m/44/501/0/0/19.
+    # tests/mpc/test_xpub.py: the key at m/44/501/0/0/19.
     key = bytes.fromhex("15d21ccd7ee42959562fc8aa63224c8851fb3ec85a3faf66040d380fb9738673")
     root = ExtendedPublicKey("ed25519", key, bytes(range(32)))
     answer = address_list([root], Wanted(chain="sol", path="m/44/501/0/0", first=19, count=1))

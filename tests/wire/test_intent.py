@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from tests.wire.builders import EXPECTED, VAULT, card, intent, main_group, recipient, set_hash
-from wire.batch import Batch, BatchItem
-from wire.canonical import CanonicalError, canonical_bytes
+from wire.canonical_json import CanonicalError, canonical_bytes
 from wire.fields import WireError
 from wire.intent import DECREE_TYPES, FIRST_TYPES, SHARING_TYPES, TYPES, Intent, intent_digest
 from wire.manifest import Manifest
+from wire.sign_batch import Batch, BatchItem
 
 Path = tuple[str | int, ...]
 INTENTS = {type: intent(type).to_json() for type in TYPES}

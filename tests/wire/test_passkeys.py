@@ -11,15 +11,15 @@ from typing import Any
 import pytest
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature, encode_dss_signature
 
-from tests.accounts.authenticator import PRESENT, VERIFIED, Authenticator
+from tests.quorate.accounts.authenticator import PRESENT, VERIFIED, Authenticator
 from tests.wire.builders import NOW, approval, card, intent, main_group, signer
-from wire.assertion import PasskeyError
-from wire.ballot import check_passkey, complete, holder_cards
-from wire.credential import ALGORITHMS, EDDSA, ES256, RS256, Credential
 from wire.fields import WireError
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 from wire.manifest import Manifest
-from wire.passkey import PasskeyApproval, is_passkey
+from wire.passkey_approval import PasskeyApproval, is_passkey
+from wire.passkey_credential import ALGORITHMS, EDDSA, ES256, RS256, Credential
+from wire.vote_checks import check_passkey, complete, holder_cards
+from wire.webauthn_assertion import PasskeyError
 
 INTENT = intent()
 DIGEST = INTENT.digest()

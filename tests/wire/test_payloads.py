@@ -6,18 +6,18 @@ from dataclasses import replace
 import pytest
 
 from mpc.message_hash import hash_message
+from tests.chains.eip712_builders import data, permit
+from tests.chains.evm_builders import tokens
+from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.chains.test_signed_output import SIGNED as SIGNED_HEX
+from tests.chains.test_solana import TRANSFER
 from tests.wire.builders import EXPECTED, intent
-from tests.wire.coins import PAYEE, Coin, payment
-from tests.wire.payments import tokens
-from tests.wire.test_finished import SIGNED as SIGNED_HEX
-from tests.wire.test_solana_messages import TRANSFER
-from tests.wire.typed import data, permit
-from wire.batch import MAX_MESSAGE_BYTES, Batch, BatchItem, Payload
-from wire.book import EMPTY
-from wire.effects.words import sentence
+from wire.address_book import EMPTY
 from wire.fields import WireError
 from wire.intent import Intent
 from wire.payloads import completed
+from wire.sign_batch import MAX_MESSAGE_BYTES, Batch, BatchItem, Payload
+from wire.summaries.effects import sentence
 
 ROOT = EXPECTED[0].extended()
 PATH = (44, 60, 0, 0, 0)

@@ -20,17 +20,17 @@ from tests.wire.builders import (
     set_hash,
     set_statement,
 )
-from wire.anchor import Anchor
 from wire.approval import DECISIONS, Approval
-from wire.canonical import CanonicalError, canonical_bytes
+from wire.canonical_json import CanonicalError, canonical_bytes
+from wire.ceremony_handshake import MAX_SETS, Notes, SetNote
 from wire.fields import WireError
-from wire.identity import HolderCard, node_id
+from wire.holder_card import HolderCard, node_id
 from wire.intent import Intent
 from wire.introduction import Introduction
 from wire.manifest import Manifest
-from wire.notes import MAX_SETS, Notes, SetNote
-from wire.policy import VaultPolicy
-from wire.set_statement import STATES, SetStatement
+from wire.share_set_statement import STATES, SetStatement
+from wire.trust_anchor import Anchor
+from wire.vault_policy import VaultPolicy
 
 ROSTER = main_group()
 DIGEST = intent().digest()

@@ -5,18 +5,18 @@ from dataclasses import replace
 
 import pytest
 
+from chains.decoders.ethereum import Transaction
+from tests.chains.evm_builders import PAYEE, transaction
+from tests.chains.psbt_builders import PAYEE as BITCOIN_PAYEE
+from tests.chains.psbt_builders import Coin, payment
 from tests.wire.builders import intent
-from tests.wire.coins import PAYEE as BITCOIN_PAYEE
-from tests.wire.coins import Coin, payment
-from tests.wire.payments import PAYEE, transaction
 from tests.wire.signed_requests import ApiClient, evm_body, forwarded
-from wire.asked_batch import read_batch, resolved
-from wire.batch import Batch, BatchItem
-from wire.effects.ethereum import Transaction
+from wire.batch_input import read_batch, resolved
 from wire.fee_bump import replacing_batch
 from wire.fields import WireError
 from wire.intent import Requester
-from wire.quorums import overlap_warning
+from wire.quorum_overlap import overlap_warning
+from wire.sign_batch import Batch, BatchItem
 from wire.signed_request import MAX_CREATION_DELAY_MS, verify
 
 CLIENT, PAYMENT = ApiClient(), transaction(PAYEE, value=5)

@@ -10,7 +10,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
-from wire.canonical import CanonicalError, canonical_bytes, parse_json
+from wire.canonical_json import CanonicalError, canonical_bytes, parse_json
 from wire.fields import WireError
 from wire.user_token import MAX_TOKEN, Issuer, TokenError, claimed_environment, verify
 from wire.wallet_order import Invitation, Operation, WalletOrder

@@ -35,13 +35,13 @@ from tests.wire.builders import (
 )
 from tests.wire.builders import signing_key as identity_key
 from tests.wire.test_passkeys import authenticator, vote, with_passkeys
-from wire.canonical import Json, canonical_bytes
-from wire.checkpoint import link_hash
+from wire.audit_checkpoint import link_hash
+from wire.canonical_json import Json, canonical_bytes
+from wire.ceremony_context import session_context, signing_context
 from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.erase import is_proved
-from wire.identity import fingerprint_words
+from wire.erase_proof import is_proved
+from wire.holder_card import fingerprint_words
 from wire.intent import ERASE, TYPES
-from wire.session import session_context, signing_context
 
 FILE = Path(__file__).resolve().parents[2] / "docs" / "vectors.json"
 DIGEST = intent().digest()

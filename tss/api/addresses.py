@@ -1,7 +1,8 @@
 """API view for a vault's addresses, optionally with signatures that let a payer verify them offline."""
 
+from chains.address_types import COSMOS_PREFIX, KINDS
 from mpc.xpub import HARDENED
-from tss.reading.dossier import attestation
+from tss.reports.verification_documents import attestation
 from vaults import representation
 from vaults.api.base import ApiView, Call
 from vaults.api.operations import TEXT, Operation, Parameter, choice
@@ -9,7 +10,6 @@ from vaults.api.views import require_vault
 from vaults.errors import invalid, missing
 from vaults.responses import AddressList
 from wire.address_list import DEFAULT_COUNT, MAX_COUNT, Wanted
-from wire.address_types import COSMOS_PREFIX, KINDS
 from wire.fields import WireError
 
 

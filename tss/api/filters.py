@@ -11,7 +11,7 @@ from tss.models import RequestType, State, TssRequest
 from tss.responses import COMPATIBLE_STATUS, STATUSES
 from vaults.api.base import Call
 from vaults.api.pagination import Order
-from vaults.api.times import moment
+from vaults.api.timestamps import moment
 from vaults.errors import invalid
 from vaults.selectors import parse_id
 

@@ -1,8 +1,8 @@
 """API views for a group and for a vault's policy. They are in `tss` because they depend on its requests."""
 
 from tss import responses
-from tss.nodes import backups
-from tss.requests import groups
+from tss.nodes import backup_status
+from tss.services import group_changes
 from vaults import representation, selectors
 from vaults.api import schemas
 from vaults.api.base import ApiView, Call
@@ -44,7 +44,7 @@ class GroupDetailView(ApiView):
         handling = body.optional_text("original_main_group_handling") or _DEFAULT_HANDLING
         if handling not in _HANDLINGS:
             raise invalid("original_main_group_handling", f"must be one of {', '.join(_HANDLINGS)}")
-        request = groups.upgrade_group(
+        request = group_changes.upgrade_group(
             actor=call.actor,
             group=group,
             original_main=_HANDLINGS[handling],
@@ -56,7 +56,7 @@ class GroupDetailView(ApiView):
 class GroupDeleteView(ApiView):
     @Operation("mpc_key_group.delete", "Delete a group", "Groups", description=_DELETION_WARNING)
     def handle_post(self, call: Call, **ids: str) -> responses.GroupDeletion:
-        group = groups.delete_group(actor=call.actor, group=require_group(call, ids))
+        group = group_changes.delete_group(actor=call.actor, group=require_group(call, ids))
         if group.status == GroupStatus.NEW:
             return {"submitted": True}
         return {"submitted": True, "warning": _DELETION_WARNING}
@@ -75,7 +75,7 @@ class HolderReplaceView(ApiView):
         group = require_group(call, ids)
         holder = selectors.get_member(group=group, tss_node_id=ids["tss_node_id"])
         new_node_id = call.body().text("new_tss_node_id")
-        groups.replace_holder(actor=call.actor, holder=holder, new_tss_node_id=new_node_id)
+        group_changes.replace_holder(actor=call.actor, holder=holder, new_tss_node_id=new_node_id)
         changed = selectors.get_group(vault=group.vault, group_id=str(group.id))
         memberships = selectors.memberships_elsewhere(
             organisation=call.organisation, tss_node_id=holder.node_id, group=group
@@ -91,7 +91,7 @@ class VaultBackupsView(ApiView):
 
     @Operation("mpc_key_group.read", "Get the backup status of a vault's shares", "Groups")
     def handle_get(self, call: Call, **ids: str) -> responses.VaultBackups:
-        return backups.overview(require_vault(call, ids["vault_id"]))
+        return backup_status.overview(require_vault(call, ids["vault_id"]))
 
 
 class VaultPolicyView(ApiView):
@@ -105,4 +105,6 @@ class VaultPolicyView(ApiView):
     def handle_put(self, call: Call, **ids: str) -> Policy:
         vault = require_vault(call, ids["vault_id"])
         changes = call.body().fields()
-        return representation.policy(groups.set_first_policy(actor=call.actor, vault=vault, changes=changes))
+        return representation.policy(
+            group_changes.set_first_policy(actor=call.actor, vault=vault, changes=changes)
+        )

@@ -7,14 +7,14 @@ from typing import Annotated, cast
 from quorate.db import BoundQuery, preload
 from tss import responses, selectors, services
 from tss.api import filters
+from tss.api.cobo_compatible import parse_description
+from tss.api.key_import import KeyImportBody
 from tss.api.schemas import LIST_PARAMETERS
-from tss.api.transfers import KeyImportBody
-from tss.api.views import parse_description
-from tss.builders.wish import NATIVE, Wish
+from tss.builders.params import NATIVE, Wish
 from tss.ceremonies import signatures
 from tss.documents import intent_of
 from tss.models import OPEN_STATES, RequestType, TssRequest
-from tss.reading import dossier, explain, timeline
+from tss.reports import explanation, timeline, verification_documents
 from tss.representation import serialize_request
 from tss.requests.lifecycle import end_key
 from vaults.api.base import ApiView, Call
@@ -25,13 +25,13 @@ from vaults.api.views import require_vault
 from vaults.errors import as_api_errors
 from vaults.selectors import get_vault, vault_queries
 from vaults.services import HolderChoice
-from wire import lasting
-from wire.asked_batch import read_batch
-from wire.batch import Batch
+from wire.batch_input import read_batch
+from wire.key_import_export import Recipient
 from wire.manifest import MAX_PARTICIPANTS
 from wire.record import Record, text
+from wire.sign_batch import Batch
 from wire.signed_request import read_external_id
-from wire.transfer import Recipient
+from wire.summaries import transaction_expiry
 
 _READ_SCOPE = "mpc_key_group.read"
 _UNTIL_ENDED = "the request has ended"
@@ -163,7 +163,7 @@ def _serialize_with_notes(request: TssRequest) -> responses.TSSRequest:
     batch = intent_of(request.intent).sign
     result = serialize_request(request)
     if batch:
-        result["notes"] = [*lasting.notes(batch)]
+        result["notes"] = [*transaction_expiry.notes(batch)]
     return result
 
 
@@ -172,13 +172,13 @@ class ExportPackageView(ApiView):
 
     @Operation(_READ_SCOPE, "Get an Export's package, which only its recipient can open", "Requests")
     def handle_get(self, call: Call, **ids: str) -> responses.ExportPackage:
-        return dossier.export_package(_get_request(call, ids))
+        return verification_documents.export_package(_get_request(call, ids))
 
 
 class ExplanationView(ApiView):
     @Operation(_READ_SCOPE, "Explain a request's state and what to do next", "Requests")
     def handle_get(self, call: Call, **ids: str) -> responses.Explanation:
-        return explain.explain(_get_request(call, ids))
+        return explanation.explain(_get_request(call, ids))
 
 
 class TimelineView(ApiView):
@@ -192,7 +192,7 @@ class IntentDossierView(ApiView):
 
     @Operation(_READ_SCOPE, "Get the documents for the offline verifier", "Requests")
     def handle_get(self, call: Call, **ids: str) -> responses.IntentDossier:
-        return dossier.intent(_get_request(call, ids))
+        return verification_documents.intent(_get_request(call, ids))
 
 
 class ReceiptView(ApiView):
@@ -200,7 +200,7 @@ class ReceiptView(ApiView):
 
     @Operation(_READ_SCOPE, "Get a receipt to verify approvals and signatures offline", "Requests")
     def handle_get(self, call: Call, **ids: str) -> responses.Receipt:
-        return dossier.receipt(_get_request(call, ids))
+        return verification_documents.receipt(_get_request(call, ids))
 
 
 class ApprovalsView(ApiView):
@@ -208,7 +208,7 @@ class ApprovalsView(ApiView):
 
     @Operation(_READ_SCOPE, "List signed decisions and refusals", "Requests")
     def handle_get(self, call: Call, **ids: str) -> responses.Approvals:
-        return dossier.approvals(_get_request(call, ids))
+        return verification_documents.approvals(_get_request(call, ids))
 
 
 class EvidenceView(ApiView):
@@ -216,7 +216,7 @@ class EvidenceView(ApiView):
 
     @Operation(_READ_SCOPE, "List conflicting signed messages", "Requests")
     def handle_get(self, call: Call, **ids: str) -> responses.Evidence:
-        return dossier.evidence(_get_request(call, ids))
+        return verification_documents.evidence(_get_request(call, ids))
 
 
 class RequestCancelView(ApiView):

@@ -22,11 +22,11 @@ from vaults.api.operations import (
     strict_object,
 )
 from vaults.api.schemas import PAGE_PARAMETERS, PARTICIPANTS, POLICY_CHANGES
-from vaults.api.times import MAX_TIMESTAMP
-from wire.batch import KINDS, PROTOCOLS
+from vaults.api.timestamps import MAX_TIMESTAMP
 from wire.fee_bump import LEAST_RISE, MAX_RISE
 from wire.intent import CURVES
 from wire.manifest import MAX_PARTICIPANTS
+from wire.sign_batch import KINDS, PROTOCOLS
 
 _TYPE = choice(*RequestType.values)
 _DESCRIPTION: Schema = {"type": "string", "maxLength": 1000}

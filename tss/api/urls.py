@@ -3,7 +3,7 @@
 from django.urls import path
 
 import vaults.api.converters  # noqa: F401 - registers <id:...>
-from tss.api import addresses, groups, native, views
+from tss.api import addresses, cobo_compatible, groups, native
 
 _REQUESTS = "wallets/mpc/vaults/<id:vault_id>/tss_requests"
 _GROUP = "wallets/mpc/vaults/<id:vault_id>/key_share_holder_groups/<id:key_share_holder_group_id>"
@@ -11,9 +11,9 @@ _HOLDER = "vaults/<id:vault_id>/groups/<id:key_share_holder_group_id>/holders/<i
 _NATIVE_REQUEST = "requests/<id:tss_request_id>"
 
 urlpatterns = [
-    path(_REQUESTS, views.CompatibleRequestListView.as_view()),
-    path(f"{_REQUESTS}/<id:tss_request_id>", views.CompatibleRequestDetailView.as_view()),
-    path(f"{_REQUESTS}/<id:tss_request_id>/cancel", views.CompatibleRequestCancelView.as_view()),
+    path(_REQUESTS, cobo_compatible.CompatibleRequestListView.as_view()),
+    path(f"{_REQUESTS}/<id:tss_request_id>", cobo_compatible.CompatibleRequestDetailView.as_view()),
+    path(f"{_REQUESTS}/<id:tss_request_id>/cancel", cobo_compatible.CompatibleRequestCancelView.as_view()),
     path(_GROUP, groups.GroupDetailView.as_view()),
     path(f"{_GROUP}/delete", groups.GroupDeleteView.as_view()),
     path(f"{_HOLDER}/replace", groups.HolderReplaceView.as_view()),

@@ -2,13 +2,13 @@
 
 from collections.abc import Callable
 
-from tss.builders.decrees import policy_change, role_change
 from tss.builders.draft import Draft
 from tss.builders.erase import erase
-from tss.builders.sharing import key_gen, key_gen_from_key_group, recovery, refresh, reshare
+from tss.builders.governance_changes import policy_change, role_change
+from tss.builders.key_import_export import export, import_key
+from tss.builders.keygen_reshare import key_gen, key_gen_from_key_group, recovery, refresh, reshare
+from tss.builders.params import Wish
 from tss.builders.signing import sign
-from tss.builders.transfers import export, import_key
-from tss.builders.wish import Wish
 from tss.models import RequestType
 
 BUILDERS: dict[RequestType, Callable[[Wish], Draft]] = {

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 
 from tss.models import ShareSet
 from vaults.models import Group, Holder
-from wire.batch import Batch
 from wire.intent import ExpectedKey, GroupReference, Replacement, RetiredSets
 from wire.manifest import Manifest
+from wire.sign_batch import Batch
 
 
 @dataclass(frozen=True)

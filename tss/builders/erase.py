@@ -3,12 +3,12 @@
 from django.db.models import Q
 
 from tss.builders.draft import Draft, HeldSet
-from tss.builders.software import can_erase
-from tss.builders.sources import electors, expected_keys, held_by, members
-from tss.builders.wish import Wish
+from tss.builders.node_versions import can_erase
+from tss.builders.params import Wish
+from tss.builders.source_holders import electors, expected_keys, held_by, members
 from tss.documents import manifest_of
 from tss.models import OPEN_STATES, Decision, RequestType, ShareSet, TssRequest
-from tss.requests.obstacles import unfinished_dealing
+from tss.requests.preconditions import unfinished_dealing
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupType
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from tss.builders.draft import HeldSet, Seat
-from tss.builders.sources import members
-from tss.builders.wish import Wish
+from tss.builders.params import Wish
+from tss.builders.source_holders import members
 from tss.documents import manifest_of
 from vaults.errors import ErrorCode, ServiceError, invalid, missing
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, NodeKind
@@ -16,7 +16,7 @@ from vaults.services import HolderChoice
 from vaults.services.groups import usable
 from vaults.services.holder_names import holder_names
 from vaults.services.vaults import check_scheme
-from wire.identity import HolderCard
+from wire.holder_card import HolderCard
 from wire.intent import Replacement
 from wire.manifest import MAX_PARTICIPANTS, Manifest
 

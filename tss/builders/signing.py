@@ -6,16 +6,16 @@ from mpc.errors import InvalidParameters
 from mpc.schemes import check_item
 from quorate.db import BoundQuery, CompiledQuery, preload
 from tss.builders.draft import Draft, HeldSet
+from tss.builders.params import Wish
 from tss.builders.rosters import seats_of
-from tss.builders.sources import chosen, expected_keys, held_by, queries
-from tss.builders.wish import Wish
+from tss.builders.source_holders import chosen, expected_keys, held_by, queries
 from tss.documents import certificate_in
 from vaults.errors import as_api_errors, invalid, missing, wrong_state
 from vaults.models import Group, GroupStatus, GroupType
-from wire.asked_batch import resolved, root_of
-from wire.batch import Batch
+from wire.batch_input import resolved, root_of
+from wire.ceremony_context import items_of
 from wire.payloads import read
-from wire.session import items_of
+from wire.sign_batch import Batch
 
 _SIGNING = CompiledQuery(
     lambda vault: Group.objects.filter(

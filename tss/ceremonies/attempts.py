@@ -11,9 +11,9 @@ from django.utils import timezone
 
 from tss.documents import intent_of, manifest_of
 from tss.models import Ceremony, CeremonyState, Decision, TssRequest
-from tss.requests.obstacles import obstacle
-from tss.votes import decisions_of
-from wire.session import MAX_ATTEMPTS, choose_dealers
+from tss.requests.preconditions import obstacle
+from tss.vote_tally import decisions_of
+from wire.ceremony_context import MAX_ATTEMPTS, choose_dealers
 
 # Further attempts need a manual retry, because an operator may know what is wrong with the nodes.
 MAX_AUTOMATIC_ATTEMPTS = 3

@@ -15,7 +15,7 @@ from tss.ceremonies import rounds
 from tss.documents import context_of, names_of, signing_context_of, start_of
 from tss.models import Ceremony, Message
 from wire.abort import Abort
-from wire.canonical import CanonicalError
+from wire.canonical_json import CanonicalError
 from wire.envelope import ABORT, Envelope
 from wire.fields import WireError
 

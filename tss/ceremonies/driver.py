@@ -3,14 +3,14 @@
 from collections.abc import Callable
 from datetime import datetime
 
-from audit import log_context
+from quorate.audit import log_context
 from tss import jobs
-from tss.ceremonies import opening, supervisor
+from tss.ceremonies import startup, supervisor
 from tss.jobs import JobKind
 
 # Each step is short and idempotent. It returns the time of the next check, or None when it is done.
 _STEPS: dict[JobKind, Callable[[str], datetime | None]] = {
-    JobKind.START_CEREMONY: opening.start,
+    JobKind.START_CEREMONY: startup.start,
     JobKind.DRIVE_CEREMONY: supervisor.drive,
 }
 # The log context records a job's reference under these field names.

@@ -4,10 +4,10 @@ Evidence is stored permanently and shown with the request. Anybody who has the r
 node decides for itself how to react.
 """
 
-from audit import rationing
 from mpc.encoding import HASH_SIZE
 from mpc.session import SessionContext
 from mpc.signing import SigningContext
+from quorate.audit import throttle
 from tss.documents import any_context_of, names_of
 from tss.errors import ItemRefused
 from tss.models import Ceremony, Evidence, EvidenceKind, Message, Participant
@@ -15,7 +15,7 @@ from tss.proofs import from_base64
 from tss.requests.lifecycle import note, with_fresh
 from vaults.actors import Actor
 from vaults.models import Node
-from wire.canonical import Json
+from wire.canonical_json import Json
 from wire.envelope import MAX_ENVELOPE, ROUND_MESSAGE, Envelope
 from wire.fields import Fields
 
@@ -52,7 +52,7 @@ def accept(*, node: Node, value: Json) -> None:
     try:
         _check(participant.ceremony, kind, first, second)
     except ItemRefused as refused:
-        if rationing.due((node.pk, "evidence")):
+        if throttle.due((node.pk, "evidence")):
             _record(participant.ceremony, node, "denied", {"reason": f"evidence: {refused.message}"})
         raise
     _keep(participant.ceremony, kind, first, second, reporter=node)

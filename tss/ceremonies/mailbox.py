@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from audit import rationing
 from mpc.signing import KEY_PROOF
+from quorate.audit import throttle
 from tss import jobs
-from tss.ceremonies import blame, evidence, rounds, slots, supervisor
+from tss.ceremonies import blame, envelope_checks, evidence, rounds, supervisor
 from tss.ceremonies.rounds import Mailbox
 from tss.documents import any_context_of, names_of
 from tss.errors import REFUSALS, ItemRefused
@@ -103,8 +103,8 @@ def _checked(mailbox: Mailbox | None, node: Node, envelope: Envelope) -> Mailbox
     if not index:
         raise ItemRefused("unknown_session", "no ceremony with this session id has this node")
     try:
-        slots.check(context, index, envelope)
-    except slots.NotItsOwn as error:
+        envelope_checks.check(context, index, envelope)
+    except envelope_checks.NotItsOwn as error:
         _denied(ceremony, node, error.what)
         raise
     return mailbox
@@ -112,7 +112,7 @@ def _checked(mailbox: Mailbox | None, node: Node, envelope: Envelope) -> Mailbox
 
 def _denied(ceremony: Ceremony, node: Node, description: str) -> None:
     """Write a throttled audit event for a message that the node submitted but did not sign."""
-    if rationing.due((node.pk, "message")):
+    if throttle.due((node.pk, "message")):
         Actor.of_node(node).did(
             "denied",
             f"ceremony:{ceremony.session_id}",

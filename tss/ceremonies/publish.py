@@ -12,13 +12,14 @@ from datetime import datetime
 from django.utils import timezone
 
 from mpc.certificate import Certificate
-from tss import policy_news, webhook_events
+from tss import webhook_events
 from tss.documents import intent_of, manifest_of
 from tss.errors import Stale
 from tss.models import Ceremony, CeremonyState, RequestType, ShareSet, TssRequest
-from tss.requests import obstacles
+from tss.requests import preconditions
 from tss.requests.expiry import recheck
-from vaults import counts, selectors
+from tss.sync import policy_updates
+from vaults import row_counts, selectors
 from vaults import services as vaults
 from vaults.models import Curve, Group, GroupStatus, GroupType, Holder, KeyShareGroup, RootKey
 
@@ -35,10 +36,10 @@ def conflict(request: TssRequest, certificate: Certificate) -> str:
     intent = intent_of(request.intent)
     retired = _retired_group(request)
     group = Group.objects.get(pk=request.target_group_id)
-    stored = obstacles.root_keys(request.vault_id)
+    stored = preconditions.root_keys(request.vault_id)
     sets = ShareSet.objects.filter(group__in=[group.pk, retired or group.pk], active=True)
     active = dict(sets.values_list("group", "certificate_hash"))
-    mains = obstacles.main_groups(request.vault_id)
+    mains = preconditions.main_groups(request.vault_id)
     if intent.source is None and stored:
         return "the vault has root keys meanwhile"
     if intent.source is not None and stored != _root_keys(certificate):
@@ -87,7 +88,7 @@ def publish(ceremony: Ceremony, request: TssRequest, certificate: Certificate) -
     webhook_events.group_updated(group)
     if intent_of(request.intent).source is None:
         vaults.announce_vault(vault, "mpc_vaults.updated")
-    policy_news.mark(vault.pk)
+    policy_updates.mark(vault.pk)
     recheck(vault)
 
 
@@ -133,7 +134,7 @@ def _replace_holders(group: Group, request: TssRequest) -> None:
         holders.append(holder)
     Holder.objects.bulk_create(holders)
     if len(holders) != len(old_holders):
-        counts.count(selectors.holders_scope(group.vault_id), len(holders) - len(old_holders))
+        row_counts.count(selectors.holders_scope(group.vault_id), len(holders) - len(old_holders))
 
 
 def _store_keys(group: Group, request: TssRequest, keys: dict[str, str]) -> None:

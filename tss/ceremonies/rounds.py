@@ -9,12 +9,11 @@ from django.db import connection
 from mpc.dealing_messages import ROUND_ACTIVATED
 from mpc.signing import SCHEMES, Delivery
 from quorate.db import CompiledQuery, RawSql, execute_batch, insert_if_sql
-from runtime import clock
-from tss import waking
+from quorate.runtime import db_clock
 from tss.models import Ceremony, CeremonyState, Message, Participant
-from tss.nodes import letters
+from tss.sync import notify_nodes, push_events
+from wire.ceremony_context import DEALING_PROTOCOLS
 from wire.envelope import ROUND_MESSAGE, Envelope
-from wire.session import DEALING_PROTOCOLS
 
 # For each protocol, this lists whether each round is broadcast or pairwise. Secret parts of a broadcast are
 # encrypted for their recipient.
@@ -156,15 +155,15 @@ def _pass_on(mailbox: Mailbox, round: int, *, oversized: bool) -> None:
     """Push a complete round to the participants, or only wake them if the round is too large."""
     ceremony, members = mailbox
     if oversized:
-        waking.wake(members)
+        notify_nodes.wake(members)
         return
     envelopes = [Envelope.parse(bytes(each)) for each in _ROUND(ceremony=ceremony.pk, round=round)]
-    waking.wake(members, letters.messages(ceremony.session_id, round, envelopes, members))
+    notify_nodes.wake(members, push_events.messages(ceremony.session_id, round, envelopes, members))
 
 
 def _moving(ceremony: Ceremony) -> RawSql:
     """Return an UPDATE that advances the ceremony only if its current round is complete."""
-    now, moment = clock.in_sql()
+    now, moment = db_clock.in_sql()
     session_id, round = ceremony.pk, ceremony.round
     slots = [expected(ceremony, round), session_id, ROUND_MESSAGE, round]
     return RawSql(_ADVANCE.format(now=now), [*moment, *moment, session_id, round, *LISTENING, *slots])

@@ -16,21 +16,21 @@ from mpc.dealing_messages import ROUND_PREPARED
 from mpc.errors import MPCError, ProtocolAbort
 from mpc.signing import KEY_PROOF, Delivery, Signature
 from quorate.db import RawSql
-from runtime import clock
-from tss import jobs, waking
+from quorate.runtime import db_clock
+from tss import jobs
+from tss.approval_cache import voters_of, voters_queries
 from tss.ceremonies import attempts, blame, certificates, publish, rounds, signatures
 from tss.ceremonies.attempts import NextAttempt
-from tss.ceremonies.opening import next_check, wait_again
+from tss.ceremonies.startup import next_check, wait_again
 from tss.documents import names_of, node_ids
 from tss.errors import REFUSALS, Stale
 from tss.models import Ceremony, CeremonyState, ShareSet, State, TssRequest
-from tss.nodes import letters
-from tss.requests import erasing
-from tss.requests.approvals import voters_of, voters_queries
+from tss.requests import erase_result
 from tss.requests.lifecycle import also, alter, note, transition, with_all, with_fresh
+from tss.sync import notify_nodes, push_events
 from vaults import services as vaults
 from vaults.actors import Actor
-from wire.canonical import CanonicalError
+from wire.canonical_json import CanonicalError
 from wire.fields import WireError
 
 logger = logging.getLogger(__name__)
@@ -63,7 +63,7 @@ def drive(session_id: str) -> datetime | None:
         return _drive(ceremony)
     except Exception:
         # The cause is corrupt rows or a bug. The step is retried, but no request may hang forever.
-        if clock.now() < ceremony.deadline or ceremony.looks < _MAX_TRIES:
+        if db_clock.now() < ceremony.deadline or ceremony.looks < _MAX_TRIES:
             raise
         logger.exception("ceremony %s cannot be driven", session_id)
         reason = "internal error of the coordinator; its log has it"
@@ -84,12 +84,12 @@ def _drive(ceremony: Ceremony) -> datetime | None:
         return None
     # After the point of no return, an abort counts only as silence, and the deadline ends the wait.
     verdict = blame.left(ceremony) if ceremony.round <= ROUND_PREPARED else None
-    now = clock.now()
+    now = db_clock.now()
     due = next_check(ceremony)
     if verdict is None and now < due:
         return due
     verdict = verdict or blame.proven(ceremony)
-    if verdict is None and clock.jumped(since=ceremony.progress_at):
+    if verdict is None and db_clock.jumped(since=ceremony.progress_at):
         # The clock has jumped, so the participants were not silent for as long as it seems.
         return wait_again(ceremony, now)
     if verdict is None and now < ceremony.deadline and blame.all_prepared(ceremony):
@@ -110,7 +110,7 @@ def _conclude_erase(ceremony: Ceremony) -> None:
     def step(fresh: TssRequest) -> None:
         def rows() -> None:
             _end(ceremony, **_SUCCEEDED)
-            erasing.apply(fresh, proof, _DRIVER)
+            erase_result.apply(fresh, proof, _DRIVER)
 
         if fresh.state == State.RUNNING and fresh.attempt == ceremony.attempt:
             transition(request=fresh, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)
@@ -150,7 +150,7 @@ def conclude_all(ceremonies: Sequence[Ceremony]) -> dict[str, Exception]:
                     request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=partial(_keep, ceremony, signed)
                 )
                 voters = voters_of(request)
-                waking.wake(voters, letters.succeeded(ceremony.session_id, request, voters))
+                notify_nodes.wake(voters, push_events.succeeded(ceremony.session_id, request, voters))
 
     if requests := [each.request for each in results]:
         with_all(requests, step, asking=list(chain.from_iterable(map(voters_queries, requests))))
@@ -235,7 +235,7 @@ def fail(
                 accuser_node_id=accused_by,
             )
 
-        waking.wake_participants(ceremony)
+        notify_nodes.wake_participants(ceremony)
         transition(
             request=fresh,
             to=State.FAILED,
@@ -305,7 +305,7 @@ def _succeed(ceremony: Ceremony, certificate: Certificate, fresh: TssRequest) ->
         _end(ceremony, **_SUCCEEDED)
         publish.publish(ceremony, fresh, certificate)
 
-    waking.wake_holders(fresh)
+    notify_nodes.wake_holders(fresh)
     if fresh.state not in _COMPLETED_FROM:
         # The request ended while it waited for a retry, but its holders completed the ceremony anyway.
         note(request=fresh, kind="completed_late", actor=_DRIVER, detail={"session_id": ceremony.session_id})

@@ -14,8 +14,8 @@ class ReportedSet(models.Model):
     """A node's report that its newest share set of a group has a different epoch than the database's.
 
     If the node is behind, it was offline or restored from an old backup, and it is sent the missing
-    certificates (`tss.nodes.catching_up`). If it is ahead, the database was restored from an old dump, and
-    the vault's requests wait until the set has been restored (`tss.nodes.reconcile`).
+    certificates (`tss.nodes.catch_up`). If it is ahead, the database was restored from an old dump, and
+    the vault's requests wait until the set has been restored (`tss.sync.reported_epochs`).
     """
 
     group = models.ForeignKey(Group, on_delete=models.CASCADE, related_name="reported_sets")
@@ -36,7 +36,7 @@ class ProvedSet(models.Model):
     """The newest share set of a group that a node has verified, as far as its sync requests show.
 
     Later requests include only the certificates after this set, and the governance changes after
-    `decrees_until` (`tss.nodes.proved`).
+    `decrees_until` (`tss.sync.proof_cache`).
     """
 
     node = models.ForeignKey(Node, on_delete=models.CASCADE, related_name="+")

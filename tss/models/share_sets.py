@@ -43,7 +43,7 @@ class ShareSet(models.Model):
 
 
 class ShareBackup(models.Model):
-    """A node's report that one of its backups contains its share of this set (`tss.nodes.backups`).
+    """A node's report that one of its backups contains its share of this set (`tss.nodes.backup_status`).
 
     `drilled_at` is the time of the last restore test, in which the node started a copy of itself from a
     backup.
@@ -82,7 +82,7 @@ class SetStatement(models.Model):
 
 
 class Erasure(models.Model):
-    """A successful Erase: the Main group's proof (wire.erase), which nodes accept until `valid_until`."""
+    """A successful Erase: the Main group's proof (wire.erase_proof), which nodes accept until `valid_until`."""
 
     request = models.OneToOneField(TssRequest, on_delete=models.CASCADE, related_name="erasure")
     group = models.ForeignKey(Group, on_delete=models.PROTECT, related_name="erasures")

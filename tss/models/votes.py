@@ -11,7 +11,7 @@ from vaults.models import Node
 
 
 class Proofs(models.TextChoices):
-    """How much of the vault's history a node was sent to verify a request (`tss.nodes.proved`)."""
+    """How much of the vault's history a node was sent to verify a request (`tss.sync.proof_cache`)."""
 
     KNOWN = "", "nothing that it had not proved before"
     SOME = "some", "what it had not proved before"
@@ -84,8 +84,8 @@ class Approval(models.Model):
     decision = models.CharField(max_length=8, choices=Decision.choices)
     reason = models.CharField(max_length=500, blank=True)
     signed = models.JSONField()
-    # These are the Base64 envelopes of the early round (`tss.ceremonies.early`). They are cleared when the
-    # request starts or ends.
+    # These are the Base64 envelopes of the early round (`tss.ceremonies.early_round`). They are cleared when
+    # the request starts or ends.
     early = models.TextField(blank=True, default="", db_default="")
     received_at = models.DateTimeField(default=timezone.now)
 

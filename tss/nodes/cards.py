@@ -7,8 +7,8 @@ from tss.models import TssRequest
 from tss.requests.lifecycle import STOPPABLE
 from vaults import services as vaults
 from vaults.models import Node, Vault
-from wire.canonical import Json
-from wire.identity import HolderCard
+from wire.canonical_json import Json
+from wire.holder_card import HolderCard
 
 
 def publish(*, node: Node, value: Json) -> None:

@@ -3,13 +3,13 @@
 import logging
 
 from tss.errors import ItemRefused
-from tss.nodes.calls import Call, authenticate, parse_body
-from tss.restoring import proof, taking_back
+from tss.nodes.handlers import Call, authenticate, parse_body
+from tss.restore import rebuild, verification
 from vaults.errors import invalid
 from vaults.models import Node
-from wire.canonical import CanonicalError, Json
+from wire.canonical_json import CanonicalError, Json
 from wire.fields import Fields, WireError
-from wire.limits import MAX_DIGESTS, MAX_PAST
+from wire.node_api_limits import MAX_DIGESTS, MAX_PAST
 
 logger = logging.getLogger(__name__)
 
@@ -18,7 +18,7 @@ def compare(node_request: Call) -> dict[str, Json]:
     """Restore the uploaded `requests` that verify, and return which of the node's `digests` are still
     missing.
 
-    Raises ServiceError like `tss.nodes.calls.sync`.
+    Raises ServiceError like `tss.nodes.handlers.sync`.
     """
     node = authenticate(node_request)
     try:
@@ -32,14 +32,14 @@ def compare(node_request: Call) -> dict[str, Json]:
     for position, value in enumerate(requests):
         if refused := _take(node, value):
             errors.append({"item": f"requests[{position}]", "code": refused.code, "message": refused.message})
-    lacking: list[Json] = [digest.hex() for digest in digests if not taking_back.is_known(digest.hex())]
+    lacking: list[Json] = [digest.hex() for digest in digests if not rebuild.is_known(digest.hex())]
     return {"lacking": lacking, "errors": errors}
 
 
 def _take(node: Node, value: Json) -> ItemRefused | None:
     """Verify and restore one uploaded request. Return the reason if it is refused, else None."""
     try:
-        taking_back.take_back(node=node, past=proof.read(value))
+        rebuild.take_back(node=node, past=verification.read(value))
     except ItemRefused as error:
         refused = error
     except (WireError, CanonicalError) as error:

@@ -7,16 +7,16 @@ import logging
 
 from tss.errors import ItemRefused
 from tss.models import OPEN_STATES, Introduction, TssRequest, Voter
-from tss.nodes.calls import Call, authenticate, parse_body
-from tss.requests.decisions import card_of, voter_of
+from tss.nodes.handlers import Call, authenticate, parse_body
 from tss.requests.lifecycle import note, with_fresh
+from tss.voting.node_decisions import card_of, voter_of
 from vaults.actors import Actor
 from vaults.errors import invalid
 from vaults.models import Node
 from wire import introduction
-from wire.canonical import Json
+from wire.canonical_json import Json
 from wire.fields import Fields, WireError
-from wire.limits import MAX_INTRODUCTIONS, MAX_KNOWN
+from wire.node_api_limits import MAX_INTRODUCTIONS, MAX_KNOWN
 
 logger = logging.getLogger(__name__)
 
@@ -24,7 +24,7 @@ logger = logging.getLogger(__name__)
 def exchange(request: Call) -> dict[str, Json]:
     """Store the node's introductions, and return those of other nodes for the requests in `digests`.
 
-    Raises ServiceError like `tss.nodes.calls.sync`.
+    Raises ServiceError like `tss.nodes.handlers.sync`.
     """
     node = authenticate(request)
     try:

@@ -8,17 +8,18 @@ from typing import Any
 from django.db import transaction
 from django.db.models import Exists, Max, OuterRef
 
-from tss import policy_news, proofs
+from tss import proofs
 from tss.documents import intent_of, manifest_of
 from tss.models import Ceremony, CeremonyState, PolicyStatement, RequestType, ShareSet, TssRequest
-from tss.nodes import erasures
-from tss.nodes.calls import Call, authenticate, parse_body
+from tss.nodes import erase_delivery
+from tss.nodes.handlers import Call, authenticate, parse_body
+from tss.sync import policy_updates
 from vaults import services as vaults
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Node, Vault
 from vaults.selectors import parse_id
 from wire import policy_statement
-from wire.canonical import Json
+from wire.canonical_json import Json
 from wire.fields import Fields, WireError
 from wire.intent import POLICY_CHANGE
 
@@ -29,7 +30,7 @@ _MAX_CHANGES = 256
 def exchange(request: Call) -> dict[str, Json]:
     """Store the node's statement, and return what the node needs to catch up and to count the others.
 
-    Raises ServiceError as tss.nodes.calls.sync; 2028 for a vault in which the node never held a share.
+    Raises ServiceError as tss.nodes.handlers.sync; 2028 for a vault in which the node never held a share.
     """
     node = authenticate(request)
     try:
@@ -59,7 +60,7 @@ def exchange(request: Call) -> dict[str, Json]:
         "groups": [{"manifest": each.manifest, "certificate_hash": each.certificate_hash} for each in sets],
         "statements": list(others.order_by("pk").values_list("statement", flat=True)),
     }
-    if page and (erased := erasures.of_holder(node, vault)):
+    if page and (erased := erase_delivery.of_holder(node, vault)):
         response["erasures"] = erased
     return response
 
@@ -84,7 +85,7 @@ def _store(node: Node, vault: Vault, statement: policy_statement.PolicyStatement
         vaults.hold_vault(vault)
         row = PolicyStatement.objects.filter(vault=vault, node=node)
         if row.values_list("statement", flat=True).first() != signed:
-            policy_news.mark(vault.pk)
+            policy_updates.mark(vault.pk)
         PolicyStatement.objects.update_or_create(
             vault=vault, node=node, defaults={"statement": signed, "has_news": False}
         )

@@ -15,10 +15,11 @@ from django.http import HttpRequest, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 from django.views.decorators.csrf import csrf_exempt
 
-from runtime import stopping, wakeups
-from runtime.threads import in_thread
-from tss.nodes import calls, letters
-from tss.nodes.api import read_call, refusal
+from quorate.runtime import pubsub, shutdown
+from quorate.runtime.thread_pool import in_thread
+from tss.nodes import handlers
+from tss.nodes.http_views import read_call, refusal
+from tss.sync import push_events
 from vaults.errors import ServiceError
 
 # This event tells the node to send a sync request.
@@ -38,7 +39,7 @@ async def listen(request: HttpRequest) -> HttpResponseBase:
     """Stream events to a node until it disconnects or `STREAM_S` seconds have passed."""
     try:
         node_request = read_call(request)
-        await in_thread(lambda: calls.listen(node_request))
+        await in_thread(lambda: handlers.listen(node_request))
     except ServiceError as error:
         return refusal(error)
     stream = _Stream(node_request.node_id)
@@ -76,17 +77,17 @@ class _Stream:
         clock = asyncio.get_running_loop().time
         end = clock() + settings.QUORATE["STREAM_S"]
         try:
-            async with wakeups.letters_to(self._node_id) as event_queue:
+            async with pubsub.letters_to(self._node_id) as event_queue:
                 # The node must first fetch what happened before the subscription.
                 yield _LOOK
-                while not (self._ended or stopping.told()) and (left := end - clock()) > 0:
+                while not (self._ended or shutdown.told()) and (left := end - clock()) > 0:
                     events = await _next(event_queue, min(left, _ALIVE_S))
                     yield "".join(f"{event}\n" if event else _LOOK for event in events) or _ALIVE
         finally:
             self.end()
 
 
-async def _next(event_queue: wakeups.Letterbox, wait_s: float) -> list[str]:
+async def _next(event_queue: pubsub.Letterbox, wait_s: float) -> list[str]:
     """Wait up to `wait_s` seconds for events, and return them.
 
     Events that are not urgent are briefly held back to go with the next event, because a node writes to its
@@ -95,7 +96,7 @@ async def _next(event_queue: wakeups.Letterbox, wait_s: float) -> list[str]:
     events = event_queue.take() if await event_queue.wait(wait_s) else []
     with suppress(TimeoutError):
         async with asyncio.timeout(_HELD_S):
-            while events and all(map(letters.can_wait, events)):
+            while events and all(map(push_events.can_wait, events)):
                 await event_queue.wait(_HELD_S)
                 events += event_queue.take()
     return events

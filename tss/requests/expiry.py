@@ -5,11 +5,11 @@ import logging
 from django.db import transaction
 from django.utils import timezone
 
-from tss import waking
 from tss.errors import Stale
 from tss.models import State, TssRequest
 from tss.requests.lifecycle import STOPPABLE, changes, transition, with_fresh
-from tss.requests.obstacles import must_go_on, obstacle
+from tss.requests.preconditions import must_go_on, obstacle
+from tss.sync import notify_nodes
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import Vault
@@ -34,7 +34,7 @@ def expired(fresh: TssRequest) -> bool:
     if fresh.state not in STOPPABLE or timezone.now() < fresh.expires_at or must_go_on(fresh):
         return False
     missing_votes = "" if fresh.state == State.APPROVED else " before enough holders had approved"
-    waking.wake_holders(fresh)
+    notify_nodes.wake_holders(fresh)
     transition(
         request=fresh, to=State.EXPIRED, actor=Actor.system("expiry"), reason=f"expired{missing_votes}"
     )
@@ -64,7 +64,7 @@ def recheck(vault: Vault) -> None:
             with transaction.atomic(), changes():
                 for request in waiting:
                     if reason := obstacle(request):
-                        waking.wake_holders(request)
+                        notify_nodes.wake_holders(request)
                         transition(request=request, to=State.UNSATISFIABLE, actor=_RECHECK, reason=reason)
         except Stale:
             continue

@@ -28,17 +28,16 @@ from quorate.db import (
     preload,
     update_sql,
 )
-from runtime import wakeups
-from tss import jobs
+from quorate.runtime import pubsub
+from quorate.webhooks import outbox
+from tss import approval_cache, jobs
 from tss.errors import Stale
 from tss.models import COMPATIBLE_TYPES, RequestEvent, RequestType, State, TssRequest
 from tss.representation import compatible_status, serialize_request
-from tss.requests import approvals
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, wrong_state
-from webhooks import outbox
-from wire.session import MAX_ATTEMPTS
+from wire.ceremony_context import MAX_ATTEMPTS
 
 __all__ = [
     "STOPPABLE",
@@ -115,7 +114,7 @@ def transition(
 
     `retryable` says whether another attempt can help after a failure. `same_attempt` makes a retry resume the
     stalled ceremony (R26). `proven` skips the transition table, because the holders' signatures prove an
-    outcome that a restored database has lost (`tss.restoring`). `rows` writes related rows, after the swap
+    outcome that a restored database has lost (`tss.restore`). `rows` writes related rows, after the swap
     and before the audit event.
 
     Raises `Stale` if another transaction won, or ServiceError 2029 if the table forbids the transition. Any
@@ -141,7 +140,7 @@ def transition(
         _event(request, kind="transition", actor=actor, detail=detail)
         _emit(request, _ENDS.get(to, "updated"))
         if to in _ENDS:
-            wakeups.notify([end_key(request.pk)])
+            pubsub.notify([end_key(request.pk)])
         if to is State.APPROVED:
             transaction.on_commit(lambda: _call_worker(request), robust=True)
         if rows is not None:
@@ -153,7 +152,7 @@ def transition(
 
 
 def end_key(request_id: str) -> str:
-    """Return the wake-up key (`runtime.wakeups`) that is notified when the request ends."""
+    """Return the wake-up key (`quorate.runtime.pubsub`) that is notified when the request ends."""
     return f"end:{request_id}"
 
 
@@ -213,10 +212,10 @@ def with_fresh(
 
     def read_and_step() -> T:
         rows = _FRESH.bind(requests=[request_id])
-        *_, found, approval_rows = execute_batch(*locks, rows, approvals.query([request_id]))
+        *_, found, approval_rows = execute_batch(*locks, rows, approval_cache.query([request_id]))
         if not found:
             raise TssRequest.DoesNotExist
-        approvals.know_approvals(found[0], approval_rows)
+        approval_cache.know_approvals(found[0], approval_rows)
         return step(found[0])
 
     return _tried(read_and_step)
@@ -242,7 +241,7 @@ def with_all(
 
     def compare_and_step() -> T:
         # A request without cached approvals will be reloaded in any case.
-        incomplete = [each for each in requests if not approvals.knows_approvals(each)]
+        incomplete = [each for each in requests if not approval_cache.knows_approvals(each)]
         expected = (*asking, *_fresh_queries(incomplete))
         with preload(*expected, first=(*locks, _STAMPS.bind(requests=ids))) as (*_, stamps):
             _read_anew([each for each in requests if _stamp(each) not in stamps])
@@ -250,7 +249,7 @@ def with_all(
 
     def clear_cached_approvals() -> None:
         for each in requests:
-            approvals.know_approvals(each, None)
+            approval_cache.know_approvals(each, None)
 
     return _tried(compare_and_step, held=ids, undone=clear_cached_approvals)
 
@@ -278,7 +277,7 @@ def _tried(
 
 def _stamp(request: TssRequest) -> tuple[Any, ...] | None:
     """Return the values that show whether the request has changed, or None without cached approvals."""
-    if not approvals.knows_approvals(request):
+    if not approval_cache.knows_approvals(request):
         return None
     group = request.target_group
     return *(getattr(request, name) for name in _STAMP), *(getattr(group, name) for name in _GROUP_STAMP)
@@ -287,7 +286,7 @@ def _stamp(request: TssRequest) -> tuple[Any, ...] | None:
 def _fresh_queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
     """Return the queries that `_read_anew` runs for these requests."""
     ids = sorted({each.pk for each in requests})
-    return [_FRESH.bind(requests=ids), approvals.query(ids)] if ids else []
+    return [_FRESH.bind(requests=ids), approval_cache.query(ids)] if ids else []
 
 
 def _read_anew(requests: Sequence[TssRequest]) -> None:
@@ -302,7 +301,9 @@ def _read_anew(requests: Sequence[TssRequest]) -> None:
         if request.pk not in rows:
             raise TssRequest.DoesNotExist
         vars(request).update(vars(rows[request.pk]))
-        approvals.know_approvals(request, [each for each in approval_rows if each.request_id == request.pk])
+        approval_cache.know_approvals(
+            request, [each for each in approval_rows if each.request_id == request.pk]
+        )
 
 
 @dataclass

@@ -8,10 +8,11 @@ from datetime import UTC, datetime, timedelta
 from django.db import transaction
 
 from quorate.db import RawSql, insert_sql, preload
-from tss import freezes, waking
-from tss.builders import BUILDERS, Draft, Wish, safety, signing
-from tss.builders.software import SINCE, Asked, newer_in
-from tss.builders.sources import needed_decoding, own
+from tss import freezes
+from tss.approval_cache import know_approvals, know_voters, voters_of
+from tss.builders import BUILDERS, Draft, Wish, quorum_safety, signing
+from tss.builders.node_versions import SINCE, Asked, newer_in
+from tss.builders.source_holders import needed_decoding, own
 from tss.documents import policy_of
 from tss.models import (
     COMPATIBLE_TYPES,
@@ -22,24 +23,23 @@ from tss.models import (
     TssRequest,
     Voter,
 )
-from tss.nodes import letters, proved
 from tss.representation import milliseconds
-from tss.requests.approvals import know_approvals, know_voters, voters_of
 from tss.requests.lifecycle import add, changes, opened
-from tss.requests.obstacles import obstacle
+from tss.requests.preconditions import obstacle
 from tss.selectors import count_scope
 from tss.services.signed_requests import signed_request_of
-from tss.votes import least_voters
-from vaults import counts
+from tss.sync import notify_nodes, proof_cache, push_events
+from tss.vote_tally import least_voters
+from vaults import row_counts
 from vaults import services as vaults
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, missing, wrong_state
 from vaults.models import Node, NodeKind
-from wire.canonical import CanonicalError
-from wire.electorate import SOURCE, TARGET, Vote, voters, votes
+from wire.canonical_json import CanonicalError
+from wire.ceremony_context import protocols_of
 from wire.freeze import STOPPED
 from wire.intent import CURVES, SHARING_TYPES, Intent, Requester, intent_digest
-from wire.session import protocols_of
+from wire.required_approvals import SOURCE, TARGET, Vote, voters, votes
 
 # This actor creates the scheduled Refresh requests.
 SCHEDULE = Actor.system("schedule")
@@ -47,7 +47,7 @@ _ID_TRIES = 5
 _MAX_DESCRIPTION = 1000
 _ROBOT = "robot"
 # These actors are neither members nor API keys: `system` is the schedule or a management command, and
-# `rpc_key` is a key in a URL (`rpc.keys`). An intent limits the length of the requester's id.
+# `rpc_key` is a key in a URL (`quorate.rpc.rpc_keys`). An intent limits the length of the requester's id.
 _ROBOTS = ("system", "rpc_key")
 _MAX_REQUESTER = 64
 
@@ -80,7 +80,12 @@ def create_request(wish: Wish, *, savepoint: bool = True) -> TssRequest:
 def _create(params: Wish, shared_locks: Sequence[RawSql]) -> TssRequest:
     vault_id = params.vault.pk
     sign_queries = signing.first_queries(vault_id) if params.type == RequestType.SIGN else ()
-    queries = freezes.of_vault(vault_id), safety.query(vault_id), proved.of_vault(vault_id), *sign_queries
+    queries = (
+        freezes.of_vault(vault_id),
+        quorum_safety.query(vault_id),
+        proof_cache.of_vault(vault_id),
+        *sign_queries,
+    )
     with preload(*queries, first=shared_locks) as shared:
         for [(policy,)] in shared:
             params.vault.policy = policy
@@ -148,7 +153,7 @@ def _save(params: Wish, draft: Draft) -> TssRequest | None:
     # The database's unique constraints decide between concurrent callers, whichever of them checked first.
     insert = insert_sql([request], "ON CONFLICT DO NOTHING RETURNING id")
     know_voters(request, voter_rows)
-    with preload(*letters.queries(request), first=[insert]) as [inserted]:
+    with preload(*push_events.queries(request), first=[insert]) as [inserted]:
         if inserted:
             _announce(request, params, voter_rows)
             return request
@@ -164,8 +169,8 @@ def _announce(request: TssRequest, params: Wish, voter_rows: Sequence[Voter]) ->
             add(voter)
         know_approvals(request, [])
         if request.type in COMPATIBLE_TYPES:
-            counts.count(count_scope(request.target_group_id))
-        waking.wake(voters_of(request), letters.shown(request))
+            row_counts.count(count_scope(request.target_group_id))
+        notify_nodes.wake(voters_of(request), push_events.shown(request))
         opened(request, params.actor)
 
 
@@ -195,7 +200,7 @@ def _build(params: Wish, draft: Draft) -> tuple[TssRequest, Intent, Asked]:
         new_policy_hash=draft.new_policy_hash,
         original_main=draft.original_main,
         remaining_recovery=draft.remaining_recovery,
-        operators_needed=safety.operators_needed(params.vault, draft.manifest, _nodes(draft)),
+        operators_needed=quorum_safety.operators_needed(params.vault, draft.manifest, _nodes(draft)),
         overlap_accepted=params.accept_overlap,
         curves=tuple(key.curve for key in draft.expected) or CURVES,
         protocol=protocols[0],
@@ -262,7 +267,7 @@ def _asked(intent: Intent, params: Wish, draft: Draft) -> Asked:
     if draft.source is not None:
         names |= {holder.node_id: holder.name for holder in draft.source.eligible}
     names |= {node_id: seat.name for node_id, seat in draft.seats.items()}
-    nodes = safety.nodes_of(dict.fromkeys((*voters(all_votes), *draft.told)), _nodes(draft))
+    nodes = quorum_safety.nodes_of(dict.fromkeys((*voters(all_votes), *draft.told)), _nodes(draft))
     return Asked(all_votes, nodes, names)
 
 

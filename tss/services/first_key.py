@@ -10,9 +10,9 @@ from django.utils import timezone
 
 from tss.builders import Wish
 from tss.models import OPEN_STATES, RequestType, State, TssRequest
-from tss.requests.obstacles import must_go_on
+from tss.requests.preconditions import must_go_on
+from tss.services.cancel_retry import retry_request
 from tss.services.creation import create_request
-from tss.services.ending import retry_request
 from vaults import selectors
 from vaults import services as vaults
 from vaults.actors import Actor
@@ -20,7 +20,7 @@ from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Node, Organisation, Vault, VaultType
 from vaults.services import HolderChoice
 from vaults.services.vaults import check_scheme
-from vaults.text import same_name
+from vaults.text_validation import same_name
 
 
 def ask_for_first_key(

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from django.db import transaction
 from django.utils import timezone
 
-from runtime import wakeups
+from quorate.runtime import pubsub
 from tss import freezes
 from tss.models import Freeze
 from tss.requests.expiry import recheck
@@ -48,7 +48,7 @@ def freeze(*, actor: Actor, node: Node, word: FreezeStatement) -> Freeze:
             vault=vault, node=node, defaults={"word": word.to_json(), "time": signed_at, "lifted_at": None}
         )
         freezes.announce(vault, "quorate.vault.frozen", word.reason, node)
-        wakeups.notify(Holder.objects.filter(group__vault=vault).values_list("node", flat=True).distinct())
+        pubsub.notify(Holder.objects.filter(group__vault=vault).values_list("node", flat=True).distinct())
         recheck(vault)
         detail = {"reason": word.reason, "holder": node.tss_node_id}
         actor.did("vault.frozen", f"vault:{vault.id}", detail, vault.organisation_id)

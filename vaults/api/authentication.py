@@ -19,7 +19,7 @@ from rest_framework.request import Request
 
 from quorate.db import BoundQuery, CompiledQuery
 from vaults.actors import Actor
-from vaults.api import denials
+from vaults.api import denial_audit
 from vaults.api.signatures import SignedParts, signed_message
 from vaults.errors import ErrorCode, ServiceError
 from vaults.models import ApiKey
@@ -89,7 +89,7 @@ def authenticate(request: ASGIRequest) -> Credential:
         _check(request, signature_valid, nonce, api_key)
     except ServiceError as error:
         if api_key is not None:
-            denials.record_unauthenticated(api_key, request, error, verified=signature_valid)
+            denial_audit.record_unauthenticated(api_key, request, error, verified=signature_valid)
         raise
     if api_key is None:
         raise ServiceError(ErrorCode.KEY_UNKNOWN, "the API key is unknown")

@@ -9,9 +9,9 @@ from rest_framework.request import Request
 from rest_framework.views import APIView
 
 from quorate.db import BoundQuery, preload
-from runtime import patience
+from quorate.runtime import prefer_wait
 from vaults.actors import Actor
-from vaults.api import authentication, denials, etags, rate_limit, replay
+from vaults.api import authentication, denial_audit, etags, idempotency, rate_limit
 from vaults.api.authentication import asgi_request, credential_of
 from vaults.api.body import Body
 from vaults.api.errors import Answer, as_service_error
@@ -71,8 +71,10 @@ class Call:
         return int(text)
 
     def listen(self, key: str) -> None:
-        """Subscribe to the wake-up `key` if the client sent `Prefer: wait` (see `runtime.patience`)."""
-        if waiter := patience.of(self._request._request):
+        """Subscribe to the wake-up `key` if the client sent `Prefer: wait` (see
+        `quorate.runtime.prefer_wait`).
+        """
+        if waiter := prefer_wait.of(self._request._request):
             waiter.listen(key)
 
     def wait(self, scope: str, poll: Callable[[], tuple[Any, bool]], queries: Sequence[BoundQuery]) -> None:
@@ -82,11 +84,11 @@ class Call:
         which are preloaded in one round trip. The request waits only while the API key has `scope`.
         """
         request, api_key = asgi_request(self._request), self.credential.api_key
-        waiter = patience.of(request)
+        waiter = prefer_wait.of(request)
         if waiter is None or not allowed(api_key, scope):
             return
 
-        def poll_again() -> patience.Look | None:
+        def poll_again() -> prefer_wait.Look | None:
             try:
                 with preload(*queries, authentication.query(api_key)):
                     value, final = poll()
@@ -98,7 +100,7 @@ class Call:
             response = (
                 serialized.response() if request.method == "POST" else etags.conditional(request, serialized)
             )
-            return patience.Look(response, final)
+            return prefer_wait.Look(response, final)
 
         waiter.wait(f"api_key:{api_key.pk}", poll_again)
 
@@ -128,12 +130,12 @@ class ApiView(OperationsMixin, APIView):
             return etags.conditional(asgi_request(request), self._run(request, ids))
         except Exception as cause:
             error = as_service_error(cause)
-            if denials.is_denial(error):
-                denials.record(credential_of(request).api_key, asgi_request(request), error)
+            if denial_audit.is_denial(error):
+                denial_audit.record(credential_of(request).api_key, asgi_request(request), error)
             raise
 
     def post(self, request: Request, **ids: str) -> HttpResponse:
-        serialized = replay.once(
+        serialized = idempotency.once(
             asgi_request(request),
             credential_of(request),
             lambda: self._run(request, ids),

@@ -8,9 +8,9 @@ meaning of the request.
 from typing import Any, TypeVar
 
 from vaults.errors import ErrorCode, ServiceError, as_api_errors, invalid, missing
-from wire.canonical import MAX_SAFE_INTEGER, Json
+from wire.canonical_json import MAX_SAFE_INTEGER, Json
+from wire.client_fields import GivenFields
 from wire.fields import Fields
-from wire.given import GivenFields
 from wire.record import Record
 
 R = TypeVar("R", bound=Record)

@@ -6,7 +6,7 @@ from typing import IO, Any
 from django.conf import settings
 from rest_framework.parsers import BaseParser
 
-from wire.canonical import parse_json
+from wire.canonical_json import parse_json
 
 
 class StrictJsonParser(BaseParser):

@@ -2,7 +2,7 @@
 
 from django.conf import settings
 
-from runtime import rates
+from quorate.runtime import rate_limiter
 from vaults.errors import TooMany
 from vaults.models import ApiKey
 
@@ -12,7 +12,7 @@ def take(api_key: ApiKey) -> None:
     limit.
     """
     per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
-    if seconds := rates.take(str(api_key.id), per_second=per_second, burst=burst):
+    if seconds := rate_limiter.take(str(api_key.id), per_second=per_second, burst=burst):
         raise TooMany(
             f"the API key may make {per_second} calls a second, and {burst} at once; wait {seconds} s",
             seconds,

@@ -1,5 +1,6 @@
 """JSON schemas of the request bodies and query parameters for projects, vaults, groups and policies."""
 
+from chains.amounts import MAX_DECIMALS
 from vaults.api.operations import (
     BOOLEAN,
     NODE_ID,
@@ -16,10 +17,9 @@ from vaults.api.operations import (
 from vaults.api.pagination import DEFAULT_LIMIT, MAX_LIMIT
 from vaults.models import GroupType, VaultType
 from vaults.policies import RULES
-from wire.amounts import MAX_DECIMALS
 from wire.intent import TYPES
 from wire.manifest import MAX_PARTICIPANTS
-from wire.policy import CREATORS, LEAST_APPROVALS, MAX_GRACE_MS
+from wire.vault_policy import CREATORS, LEAST_APPROVALS, MAX_GRACE_MS
 
 _NAME = {"type": "string", "minLength": 1, "maxLength": 100}
 PARTICIPANTS: Schema = {"type": "integer", "minimum": 2, "maximum": MAX_PARTICIPANTS}

@@ -1,6 +1,6 @@
 """API views for projects, vaults, groups, holders and the client's own API key."""
 
-from vaults import counts, representation, responses, selectors, services
+from vaults import representation, responses, row_counts, selectors, services
 from vaults.api.base import ApiView, Call
 from vaults.api.body import Body
 from vaults.api.operations import UUID, Operation, Parameter, body_object, choice, nullable, ref
@@ -8,7 +8,7 @@ from vaults.api.pagination import AS_MADE, page
 from vaults.api.schemas import PAGE_PARAMETERS
 from vaults.errors import invalid, missing, not_found
 from vaults.models import Group, GroupType, Project, Vault, VaultType
-from vaults.overlap import overlap_of
+from vaults.recovery_overlap import overlap_of
 from wire.manifest import MAX_PARTICIPANTS
 
 _MAX_GROUP_IDS = 50
@@ -17,7 +17,7 @@ _MAX_GROUP_IDS = 50
 class ProjectListView(ApiView):
     @Operation("mpc_project.read", "List projects", "Projects", PAGE_PARAMETERS)
     def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.Project]:
-        total = counts.total(selectors.projects_scope(request.organisation.id))
+        total = row_counts.total(selectors.projects_scope(request.organisation.id))
         rows = selectors.projects(organisation=request.organisation)
         return page(rows, request, total=total, shape=representation.project)
 
@@ -68,7 +68,7 @@ class VaultListView(ApiView):
         rows = selectors.vaults(organisation=request.organisation, types=types, project=project)
         project_id = project.id if project else None
         scopes = [selectors.vaults_scope(request.organisation.id, type, project_id) for type in types]
-        return page(rows, request, total=sum(map(counts.total, scopes)), shape=representation.vault)
+        return page(rows, request, total=sum(map(row_counts.total, scopes)), shape=representation.vault)
 
     @Operation("mpc_vault.create", "Create a vault", "Vaults", body=ref("NewVault"), references_objects=True)
     def handle_post(self, request: Call, **ids: str) -> responses.Vault:
@@ -119,7 +119,7 @@ class GroupListView(ApiView):
     def handle_get(self, request: Call, **ids: str) -> responses.Page[responses.KeyShareHolderGroup]:
         vault = require_vault(request, ids["vault_id"])
         types = request.choices("key_share_holder_group_type", GroupType.values)
-        total = sum(counts.total(selectors.groups_scope(vault.id, type)) for type in types or (None,))
+        total = sum(row_counts.total(selectors.groups_scope(vault.id, type)) for type in types or (None,))
         return page(
             selectors.groups(vault=vault, types=types), request, total=total, shape=representation.group
         )

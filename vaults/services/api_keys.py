@@ -16,7 +16,7 @@ from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import ApiKey, KeyCurve, Member, Organisation
 from vaults.scopes import ALL_SCOPES
-from vaults.text import read_name
+from vaults.text_validation import read_name
 
 _MAX_VALID_IPS = 100
 _HEX_DIGITS = {64: KeyCurve.ED25519, 66: KeyCurve.SECP256K1}

@@ -1,8 +1,8 @@
 """Services that change an existing group: deletion, promotion, holder replacement and the Refresh schedule.
 
 `supersede_main` and `promote_group` are steps of a larger action. They run in its transaction, and that
-action writes the audit event. `tss.requests.groups` checks for conflicting TSS requests before it calls these
-services.
+action writes the audit event. `tss.services.group_changes` checks for conflicting TSS requests before it
+calls these services.
 """
 
 from collections.abc import Callable
@@ -12,7 +12,7 @@ from django.db import transaction
 from django.db.models import QuerySet
 from django.utils import timezone
 
-from vaults import counts, selectors
+from vaults import row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import invalid, wrong_state
 from vaults.models import Group, GroupStatus, GroupType, Holder, HolderStatus, Node, NodeKind
@@ -152,8 +152,8 @@ def _retire(group: Group, *, status: str) -> None:
 
 def _change_type(group: Group, type: GroupType) -> None:
     _swap(_active(group).filter(type=group.type), type=type)
-    counts.count(selectors.groups_scope(group.vault_id, group.type), -1)
-    counts.count(selectors.groups_scope(group.vault_id, type))
+    row_counts.count(selectors.groups_scope(group.vault_id, group.type), -1)
+    row_counts.count(selectors.groups_scope(group.vault_id, type))
     group.type = type
 
 

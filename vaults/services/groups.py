@@ -6,16 +6,16 @@ from dataclasses import dataclass
 
 from django.db import transaction
 
-from vaults import counts, policies, selectors
+from quorate.webhooks import outbox
+from vaults import policies, row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, missing
 from vaults.models import Group, GroupStatus, GroupType, Holder, Node, NodeKind, Vault
 from vaults.representation import holder_type
 from vaults.services.holder_names import holder_names
 from vaults.services.vaults import check_scheme, hold_vault
-from webhooks import outbox
-from wire.canonical import Json
-from wire.identity import HolderCard
+from wire.canonical_json import Json
+from wire.holder_card import HolderCard
 from wire.manifest import Manifest
 
 _ROLE = {GroupType.MAIN: "main", GroupType.SIGNING: "signing", GroupType.RECOVERY: "recovery"}
@@ -145,16 +145,16 @@ def usable(node: Node, vault: Vault) -> bool:
 
 def count_group(group: Group, by: int = 1) -> None:
     """Add the group and its holders to the list totals, or subtract them if `by` is -1."""
-    counts.count(selectors.groups_scope(group.vault_id), by)
-    counts.count(selectors.groups_scope(group.vault_id, group.type), by)
-    counts.count(selectors.holders_scope(group.vault_id), by * group.participants)
+    row_counts.count(selectors.groups_scope(group.vault_id), by)
+    row_counts.count(selectors.groups_scope(group.vault_id, group.type), by)
+    row_counts.count(selectors.holders_scope(group.vault_id), by * group.participants)
 
 
 def announce(*, actor: Actor, group: Group, what: str, detail: Mapping[str, Json]) -> None:
     """Emit the webhook event and write the audit event for a change of a group.
 
     `action` is the last part of both event names. Call this last in the transaction (see
-    `audit.services.record`).
+    `quorate.audit.services.record`).
     """
     _emit(group, what, detail)
     actor.did(

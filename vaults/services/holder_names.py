@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from vaults.errors import invalid
-from vaults.text import read_name
+from vaults.text_validation import read_name
 
 _MAX_NAME = 100
 

@@ -12,7 +12,7 @@ from django.db import IntegrityError, transaction
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid
 from vaults.models import Member, Organisation, Role
-from vaults.text import read_name
+from vaults.text_validation import read_name
 
 
 @dataclass(frozen=True)

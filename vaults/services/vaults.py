@@ -8,12 +8,12 @@ from django.db.models import F
 from django.utils import timezone
 
 from quorate.db import RawSql, execute_batch
-from vaults import counts, policies, representation, selectors
+from quorate.webhooks import outbox
+from vaults import policies, representation, row_counts, selectors
 from vaults.actors import Actor
 from vaults.errors import ErrorCode, ServiceError, invalid, wrong_state
 from vaults.models import Organisation, Project, RootKey, Vault, VaultType
-from vaults.text import read_name
-from webhooks import outbox
+from vaults.text_validation import read_name
 from wire.manifest import MAX_PARTICIPANTS
 
 _MAX_PROJECT_NAME = 100
@@ -30,7 +30,7 @@ def create_project(
         project = Project.objects.create(
             organisation=organisation, name=name, participants=participants, threshold=threshold
         )
-        counts.count(selectors.projects_scope(organisation.id))
+        row_counts.count(selectors.projects_scope(organisation.id))
         actor.did("project.created", f"project:{project.id}", {"name": name}, organisation.id)
     return project
 
@@ -77,9 +77,9 @@ def create_vault(
                 )
         except IntegrityError:
             raise _taken(name) from None
-        counts.count(selectors.vaults_scope(organisation.id, type))
+        row_counts.count(selectors.vaults_scope(organisation.id, type))
         if project is not None:
-            counts.count(selectors.vaults_scope(organisation.id, type, project.id))
+            row_counts.count(selectors.vaults_scope(organisation.id, type, project.id))
         announce_vault(vault, "mpc_vaults.created")
         detail = {"name": name, "type": type, "policy_hash": policy.hash().hex()}
         actor.did("vault.created", f"vault:{vault.id}", detail, organisation.id)

@@ -3,11 +3,11 @@
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from wire.book import EMPTY, Book
+from wire.address_book import EMPTY, Book
 from wire.fields import WireError
 from wire.intent import REFRESH, RESHARE, Intent
 from wire.manifest import Manifest
-from wire.policy import VaultPolicy
+from wire.vault_policy import VaultPolicy
 
 
 @dataclass(frozen=True)

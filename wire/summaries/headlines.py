@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 
-from wire.effects.words import summary
 from wire.intent import (
     CONVERTED,
     ERASE,
@@ -19,6 +18,7 @@ from wire.intent import (
 )
 from wire.summaries.changes import JOINS, LEAVES, member_changes
 from wire.summaries.documents import ParsedDocuments
+from wire.summaries.effects import summary
 
 
 def sentence(documents: ParsedDocuments) -> str:

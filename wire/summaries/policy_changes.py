@@ -2,13 +2,13 @@
 
 from collections.abc import Iterable, Sequence
 
-from wire.amounts import spoken, within
-from wire.book import Book, Payee
-from wire.canonical import Json
-from wire.effects import chains
+from chains import evm_networks
+from chains.amounts import spoken, within
+from wire.address_book import Book, Payee
+from wire.canonical_json import Json
 from wire.intent import POLICY_CHANGE
-from wire.policy import Spending, VaultPolicy
 from wire.summaries.documents import Change, ParsedDocuments
+from wire.vault_policy import Spending, VaultPolicy
 
 # This text marks a recipient whose address resembles a known address.
 LOOKALIKE = "MIND: this looks like"
@@ -75,14 +75,14 @@ def _describe_recipient(recipient: Payee, old: Book) -> str:
     """Describe a recipient, with a warning if its address resembles one in the `old` address book."""
     lookalike = old.alike(recipient.address)
     warning = f" ({LOOKALIKE} {lookalike.name}, which is {lookalike.address})" if lookalike else ""
-    return f"{recipient.address} on {chains.spoken(recipient.chain)}{warning}"
+    return f"{recipient.address} on {evm_networks.spoken(recipient.chain)}{warning}"
 
 
 def _describe_tokens(book: Book) -> dict[str, str]:
     descriptions = {}
     for token in book.tokens:
         description = f"{token.contract or 'its own coin'}, {token.decimals} decimals"
-        descriptions[f"{token.symbol} on {chains.spoken(token.chain)}"] = description
+        descriptions[f"{token.symbol} on {evm_networks.spoken(token.chain)}"] = description
     return descriptions
 
 

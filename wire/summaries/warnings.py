@@ -3,11 +3,11 @@
 from collections.abc import Iterable
 from itertools import chain
 
-from wire import lasting
-from wire.effects.words import cautions
 from wire.intent import ERASE, EXPORT, IMPORT, POLICY_CHANGE, SIGN
+from wire.summaries import transaction_expiry
 from wire.summaries.changes import erases_last_recovery
 from wire.summaries.documents import ParsedDocuments
+from wire.summaries.effects import cautions
 
 
 def _erase_warnings(documents: ParsedDocuments) -> Iterable[str]:
@@ -38,7 +38,7 @@ def request_warnings(documents: ParsedDocuments) -> Iterable[str]:
         yield "Whoever had the whole private key before still has it. New shares do not change that."
     yield from cautions(chain.from_iterable(each.effects for each in intent.readings))
     if intent.sign:
-        yield from lasting.notes(intent.sign)
+        yield from transaction_expiry.notes(intent.sign)
     if intent.type not in (POLICY_CHANGE, SIGN, EXPORT) and intent.operators_needed < 2:
         yield "ONE operator alone could use the key afterwards (R29)."
     if manifest.service_members() > 0 and manifest.threshold - manifest.service_members() < 2:

@@ -10,7 +10,7 @@ import pytest
 from quickstart.nodes import DemoNode
 from quickstart.processes import ROOT
 from tests.live.chains.ethereum import PACKAGES, Ethereum
-from tests.live.chains.tools import Order
+from tests.live.chains.external_clients import Order
 from tests.live.stack import Stack
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import urllib3
 
 from quickstart.processes import ROOT
-from tests.wire.payments import call
+from tests.chains.evm_builders import call
 
 # The npm packages.
 PACKAGES = ROOT / ".venv-chains" / "javascript" / "node_modules"

@@ -8,10 +8,10 @@ import pytest
 from embit.psbt import PSBT
 from embit.transaction import Transaction
 
+from chains.schemes import BIP340, ECDSA
+from tests.chains.psbt_builders import PAYEE, SCRIPTS
 from tests.live.chains.bitcoin import COIN, Account, Regtest, payment
 from tests.live.chains.conftest import Vault
-from tests.wire.coins import PAYEE, SCRIPTS
-from wire.schemes import BIP340, ECDSA
 
 pytestmark = [
     pytest.mark.story,

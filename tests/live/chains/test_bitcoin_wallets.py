@@ -16,9 +16,9 @@ from embit.psbt import PSBT
 from embit.transaction import Transaction
 
 from quickstart.processes import ROOT
+from tests.chains.psbt_builders import PAYEE
 from tests.live.chains.bitcoin import COIN, Regtest, Wallet
 from tests.live.chains.conftest import Vault
-from tests.wire.coins import PAYEE
 
 pytestmark = [
     pytest.mark.story,

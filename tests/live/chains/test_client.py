@@ -11,10 +11,10 @@ from typing import Any
 import pytest
 
 import client
+from tests.chains.test_solana import TRANSFER
 from tests.live.chains.conftest import People, Vault
 from tests.live.chains.ethereum import Ethereum
-from tests.live.chains.tools import examples
-from tests.wire.test_solana_messages import TRANSFER
+from tests.live.chains.external_clients import examples
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
+from chains.decoders import rlp
+from chains.decoders.ethereum import Transaction
+from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, call
 from tests.live.chains.conftest import Vault
 from tests.live.chains.ethereum import Ethereum
-from tests.wire.payments import PAYEE, PAYEE_TEXT, call
-from wire.effects import rlp
-from wire.effects.ethereum import Transaction
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -13,7 +13,7 @@ import pytest
 
 from tests.live.chains.conftest import People
 from tests.live.chains.ethereum import PACKAGES, Ethereum
-from tests.live.chains.tools import NODE, Order, cast, run
+from tests.live.chains.external_clients import NODE, Order, cast, run
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 

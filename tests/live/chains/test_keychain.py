@@ -10,7 +10,7 @@ import pytest
 
 from mpc.base58 import b58encode
 from tests.live.chains.conftest import People, Vault
-from tests.live.chains.tools import NODE, examples, run
+from tests.live.chains.external_clients import NODE, examples, run
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -5,11 +5,11 @@ import sys
 import pytest
 
 import client
+from chains.addresses import evm_address
+from tests.chains.evm_builders import call
 from tests.live.chains.conftest import Vault
 from tests.live.chains.ethereum import Ethereum
-from tests.live.chains.tools import examples
-from tests.wire.payments import call
-from wire.addresses import evm_address
+from tests.live.chains.external_clients import examples
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 

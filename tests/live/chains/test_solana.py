@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from chains import solana_token_account
 from tests.live.chains.conftest import Vault
-from wire.effects import token_account
 
 pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
 
@@ -69,9 +69,11 @@ def test_a_token_is_paid_to_somebody_who_has_none(payer: Payer) -> None:
     from solders.pubkey import Pubkey
     from solders.token.state import Mint, TokenAccount, TokenAccountState
 
-    programs = {name: Pubkey(getattr(token_account, name)) for name in ("TOKENS", "PROGRAM")}
+    programs = {name: Pubkey(getattr(solana_token_account, name)) for name in ("TOKENS", "PROGRAM")}
     token, payee, tokens = Pubkey.new_unique(), Pubkey.new_unique(), programs["TOKENS"]
-    own, new = (Pubkey(token_account.token_account(bytes(each), bytes(token))) for each in (payer.key, payee))
+    own, new = (
+        Pubkey(solana_token_account.token_account(bytes(each), bytes(token))) for each in (payer.key, payee)
+    )
     held = TokenAccount(token, payer.key, 100, None, TokenAccountState.Initialized, None, 0, None)
     for key, content in ((token, Mint(None, 100, 0, True, None)), (own, held)):
         payer.chain.set_account(key, Account(SOL, bytes(content), tokens))

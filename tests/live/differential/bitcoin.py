@@ -8,15 +8,15 @@ import bdkpython as bdk
 from embit.networks import NETWORKS
 from embit.script import Script
 
+from chains.decoders.effects import NETWORK
+from tests.chains.psbt_builders import PATHS, PAYEE, Coin, payment
+from tests.chains.test_bitcoin import ROOT
 from tests.live.differential.oracle import DECODED, REJECTED, UNKNOWN, is_decoded, mutated
-from tests.verifier.test_verifier_reader import both_psbt
-from tests.wire.coins import PATHS, PAYEE, Coin, payment
-from tests.wire.test_bitcoin import ROOT
+from tests.verifier.test_decoders import both_psbt
 from wire.address_list import Wanted, address_list
-from wire.batch import Batch, Payload
-from wire.effects.effect import NETWORK
 from wire.fields import WireError
 from wire.payloads import completed, readings
+from wire.sign_batch import Batch, Payload
 
 # Bitcoin Core's default keypool.
 LOOKAHEAD = 1000

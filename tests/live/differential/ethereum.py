@@ -9,8 +9,15 @@ from random import Random
 
 from coincurve import PrivateKey
 
+from chains.addresses import ethereum
+from chains.decoders import eip712_effects, registry, rlp
+from chains.decoders.effects import Allow, OwnerChange, Pay, Unknown
+from chains.decoders.eip712 import TypedData
 from mpc.message_hash import hash_message
 from mpc.signing import Signature
+from tests.chains import eip712_builders
+from tests.chains.evm_builders import call
+from tests.chains.test_effects import EXECUTE, packed
 from tests.live.chains.ethereum import Ethereum
 from tests.live.differential.oracle import (
     DECODED,
@@ -23,15 +30,8 @@ from tests.live.differential.oracle import (
     is_decoded,
     mutated,
 )
-from tests.verifier.test_verifier_reader import ETHEREUM, both, both_typed
-from tests.wire import typed
-from tests.wire.payments import call
-from tests.wire.test_effects import EXECUTE, packed
-from wire.addresses import ethereum
-from wire.effects import authorizations, reader, rlp
-from wire.effects.effect import Allow, OwnerChange, Pay, Unknown
-from wire.effects.typed_data import TypedData
-from wire.effects.words import sentence
+from tests.verifier.test_decoders import ETHEREUM, both, both_typed
+from wire.summaries.effects import sentence
 
 PACKAGES = ENVIRONMENT / "javascript" / "node_modules"
 PRESETS = PACKAGES / "@openzeppelin/contracts/build/contracts"
@@ -151,7 +151,7 @@ class Evm:
     def _transaction(self, generator):
         message = generator.transaction()
         both(message, *ETHEREUM)
-        effects, parsed = reader.effects(*ETHEREUM, message), reader.transaction(*ETHEREUM, message)
+        effects, parsed = registry.effects(*ETHEREUM, message), registry.transaction(*ETHEREUM, message)
         if parsed is None:
             assert not is_decoded(effects), message.hex()
             return effects, None, ""
@@ -163,15 +163,17 @@ class Evm:
         """Return a SafeTx that the vault signs as typed data, and that a relayer submits."""
         safe = generator.random.choice(self.safes)
         to, value, data, operation, price = generator.operation(safe, 1)
-        document = typed.safe(text(to), data, operation, value=value, gasPrice=price, safeTxGas=price * 10**6)
+        document = eip712_builders.safe(
+            text(to), data, operation, value=value, gasPrice=price, safeTxGas=price * 10**6
+        )
         document["domain"]["verifyingContract"] = text(safe)
         assert both_typed(document)
-        parsed = TypedData.parse(typed.data(document))
+        parsed = TypedData.parse(eip712_builders.data(document))
         made = sign(parsed.signed)
         signature = made[:64] + bytes([27 + made[64]])
         content = call(EXECUTE, to, value, data, operation, price * 10**6, 0, price, 0, 0, signature)
         sent = {"from": self._relayer, "to": text(safe), "data": f"0x{content.hex()}", "gas": hex(3 * 10**6)}
-        return [*authorizations.effects(parsed, "")], ("eth_sendTransactionSync", sent), document
+        return [*eip712_effects.effects(parsed, "")], ("eth_sendTransactionSync", sent), document
 
     def _trace(self, receipt, tracer, **options):
         settings = {"tracer": tracer, "tracerConfig": options}

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from random import Random
 
+from chains.decoders.effects import NETWORK, Effect, Pay
 from quickstart.processes import ROOT
-from wire.effects.effect import NETWORK, Effect, Pay
-from wire.effects.words import is_clear
+from wire.summaries.effects import is_clear
 
 ENVIRONMENT = ROOT / ".venv-differential"
 # How a case ended. Only DECODED cases can disagree about balances.

@@ -19,6 +19,7 @@ from solders.token.state import Mint, TokenAccount, TokenAccountState
 from solders.transaction import VersionedTransaction
 from solders.transaction_metadata import TransactionMetadata
 
+from chains.decoders import registry
 from tests.live.differential.oracle import (
     DECODED,
     FAILED,
@@ -29,10 +30,9 @@ from tests.live.differential.oracle import (
     is_decoded,
     mutated,
 )
-from tests.verifier.test_verifier_reader import SOLANA, both
-from wire import lasting
-from wire.batch import Batch, BatchItem
-from wire.effects import reader
+from tests.verifier.test_decoders import SOLANA, both
+from wire.sign_batch import Batch, BatchItem
+from wire.summaries import transaction_expiry
 
 SOL = 10**9
 TOKENS = Pubkey.from_string("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA")
@@ -92,8 +92,8 @@ class Solana:
     def case(self, random: Random) -> str:
         message = generate(random)
         said = both(message, *SOLANA)
-        list(lasting.notes(Batch(*SOLANA, (BatchItem(message),))))
-        effects = reader.effects(*SOLANA, message)
+        list(transaction_expiry.notes(Batch(*SOLANA, (BatchItem(message),))))
+        effects = registry.effects(*SOLANA, message)
         transaction = unsigned(message)
         if transaction is None:
             return REJECTED

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.live.wallets.site import WalletSite, wallet_site
+from tests.live.wallets.wallet_stack import WalletSite, wallet_site
 
 
 @pytest.fixture(scope="package")

@@ -10,7 +10,7 @@ from playwright.sync_api import Browser, Page
 
 from quickstart.processes import ROOT
 from signers.wallets.device import Wish
-from tests.live.wallets.site import Phone, WalletSite
+from tests.live.wallets.wallet_stack import Phone, WalletSite
 from tests.services.browser import chromium
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]

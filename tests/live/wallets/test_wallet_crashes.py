@@ -5,10 +5,10 @@ from collections.abc import Callable
 import pytest
 
 from signers.errors import NodeError
-from signers.local.relay import HttpRelay
+from signers.rooms.relay_client import HttpRelay
 from signers.wallets.device import Wish
-from tests.live.wallets.site import Phone, WalletSite
 from tests.live.wallets.test_wallets import signs
+from tests.live.wallets.wallet_stack import Phone, WalletSite
 from wire.envelope import Envelope
 from wire.room import RoomCall, RoomNews
 

@@ -15,8 +15,8 @@ import pytest
 from mpc.base58 import b58encode
 from mpc.curves import ED25519
 from signers.wallets.device import Wish
-from tests.live.sdk import NODE_PATH, javascript
-from tests.live.wallets.site import Phone, WalletSite
+from tests.live.sdk_runner import NODE_PATH, javascript
+from tests.live.wallets.wallet_stack import Phone, WalletSite
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 

@@ -13,7 +13,7 @@ from mpc.curves import ED25519
 from quickstart.nodes import DemoNode
 from signers.errors import NodeError
 from signers.wallets.device import Wish
-from tests.live.wallets.site import Phone, WalletSite
+from tests.live.wallets.wallet_stack import Phone, WalletSite
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 

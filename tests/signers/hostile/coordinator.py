@@ -6,12 +6,12 @@ from contextlib import suppress
 from typing import Any
 
 from signers.coordinator.transport import TransportError
-from tests.signers.mailbox import Ceremony, Request
+from tests.signers.fake_coordinator import Ceremony, Request
 from tests.signers.world import VAULT, World
 from wire.approval import APPROVE, Approval
+from wire.ceremony_context import signing_context
 from wire.envelope import ROUND_MESSAGE, Envelope
 from wire.freeze import Freeze
-from wire.session import signing_context
 
 _LISTS = ("requests", "closed", "starts", "messages", "aborts", "ended", "certificates", "passkeys")
 

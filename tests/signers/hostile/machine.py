@@ -17,18 +17,18 @@ from unittest.mock import patch
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
 
+from chains.decoders import rlp
 from signers.errors import NodeError
 from signers.store import store
+from tests.chains.evm_builders import BOOK, PAYEE
 from tests.signers.builders import vault_policy
+from tests.signers.fake_coordinator import Ceremony, Request
 from tests.signers.hostile import model
 from tests.signers.hostile.coordinator import Coordinator
 from tests.signers.hostile.model import DAY_MS, ETH, MAIN, MEMBERS, SIGNING
-from tests.signers.mailbox import Ceremony, Request
 from tests.signers.world import GROUP, VAULT, World, now_ms
-from tests.wire.payments import BOOK, PAYEE
-from wire.batch import Batch, BatchItem
-from wire.book import Book
-from wire.effects import rlp
+from wire.address_book import Book
+from wire.sign_batch import Batch, BatchItem
 
 GROUP_IDS = {MAIN: GROUP, SIGNING: "signing"}
 STRANGER, GAS = b"\x66" * 20, 20_000

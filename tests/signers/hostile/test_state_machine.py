@@ -14,8 +14,8 @@ import pytest
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from signers.checks import former_main, pending
-from signers.checks.limits import Limits
+from signers.checks import former_main, pending_restrictions
+from signers.checks.spending_limits import Limits
 from signers.store.anchors import Anchors
 from signers.store.request_ids import RequestIds
 from tests.signers.hostile.machine import HostileCoordinator, standing_world
@@ -28,7 +28,7 @@ EXAMPLES = int(os.environ.get("QUORATE_HOSTILE_EXAMPLES", "1000"))
 SEED = int(os.environ.get("QUORATE_HOSTILE_SEED") or secrets.randbits(32))
 # For each fix: the attributes that take it out, and the violation that has to follow.
 FIXES = {
-    "pending changes": ([(pending, "changes_for", lambda store, intent: [])], "pending_change"),
+    "pending changes": ([(pending_restrictions, "changes_for", lambda store, intent: [])], "pending_change"),
     "closed requests": ([(RequestIds, "final_state", lambda self, digest: "")], "closed"),
     "retired Main": (
         [

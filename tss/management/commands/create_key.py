@@ -9,9 +9,9 @@ from django.utils import timezone
 
 from tss import services
 from tss.models import OPEN_STATES, State, TssRequest
-from vaults.management.printing import print_json, service_errors, shell_actor, the_organisation
+from vaults.management.command_helpers import print_json, service_errors, shell_actor, the_organisation
 from vaults.models import EnrolmentCode, Holder, Node, NodeKind, Organisation
-from vaults.text import read_list, same_name
+from vaults.text_validation import read_list, same_name
 
 
 class Command(BaseCommand):

@@ -9,7 +9,7 @@ from django.contrib.auth.models import User
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from vaults import services
-from vaults.management.printing import (
+from vaults.management.command_helpers import (
     find_member,
     print_json,
     service_errors,

@@ -7,7 +7,7 @@ from django.core.management.base import BaseCommand, CommandParser
 from django.utils import timezone
 
 from vaults import services
-from vaults.management.printing import (
+from vaults.management.command_helpers import (
     find_member,
     print_json,
     service_errors,
@@ -17,7 +17,7 @@ from vaults.management.printing import (
 )
 from vaults.models import KeyCurve
 from vaults.scopes import ALL_SCOPES
-from vaults.text import read_list
+from vaults.text_validation import read_list
 
 # The limit keeps the expiry date below the year 9999, the maximum of a datetime.
 _MAX_DAYS = 1_000_000

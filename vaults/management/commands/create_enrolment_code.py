@@ -5,7 +5,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandParser
 
 from vaults import services
-from vaults.management.printing import (
+from vaults.management.command_helpers import (
     find_member,
     print_json,
     service_errors,

@@ -6,7 +6,7 @@ from django.core.management.base import BaseCommand, CommandParser
 from django.db import transaction
 
 from vaults import services
-from vaults.management.printing import print_json, service_errors, shell_actor
+from vaults.management.command_helpers import print_json, service_errors, shell_actor
 
 
 class Command(BaseCommand):

@@ -1,8 +1,0 @@
-"""Django app configuration for user accounts and authentication."""
-
-from django.apps import AppConfig
-
-
-class AccountsConfig(AppConfig):
-    name = "accounts"
-    default_auto_field = "django.db.models.BigAutoField"

@@ -1,0 +1,45 @@
+"""Validation of Bitcoin, Solana and Tron addresses."""
+
+from collections.abc import Callable, Mapping
+
+from chains.addresses import MAIN, REGTEST, TEST, Bitcoin
+from mpc.base58 import b58decode, b58decode_check
+from mpc.bech32 import is_segwit_address
+from mpc.errors import EncodingError
+
+
+def _is_solana(address: str) -> bool:
+    try:
+        return len(b58decode(address)) == 32
+    except EncodingError:
+        return False
+
+
+def _is_tron(address: str) -> bool:
+    try:
+        payload = b58decode_check(address)
+    except EncodingError:
+        return False
+    return len(payload) == 21 and payload.startswith(b"\x41")
+
+
+def _bitcoin_validator(*networks: Bitcoin) -> Callable[[str], bool]:
+    versions = {version for each in networks for version in (each.key_hash, each.script_hash)}
+
+    def check(address: str) -> bool:
+        try:
+            payload = b58decode_check(address)
+        except EncodingError:
+            return any(is_segwit_address(address, each.segwit) for each in networks)
+        return len(payload) == 21 and payload[:1] in versions
+
+    return check
+
+
+# The validator of each chain that is neither an EVM chain nor a Cosmos chain, by its name in effects.
+ADDRESS_VALIDATORS: Mapping[str, Callable[[str], bool]] = {
+    "Bitcoin": _bitcoin_validator(MAIN),
+    "Bitcoin's test networks": _bitcoin_validator(TEST, REGTEST),
+    "Solana": _is_solana,
+    "Tron": _is_tron,
+}

@@ -1,0 +1,60 @@
+"""Detection of the change outputs of a PSBT, which are not shown or counted as payments.
+
+Anybody can pay dust to any key of a vault. An input from an account therefore does not prove that a wallet
+watches the account, and justifies change only up to the input's own amount.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+
+from chains.bitcoin.key_finder import Key
+
+# Bitcoin Core initially watches this many addresses of a descriptor (its default keypool).
+MAX_INDEX = 1000
+_LEGACY_MAX_INDEX = 1_000_000
+# The branches of receiving addresses and of change addresses.
+_BRANCHES = 0, 1
+
+# The vault's key of an input or output, None for other people's, and the amount in satoshis.
+Coin = tuple[Key | None, int]
+
+
+def find_change(inputs: Iterable[Coin], outputs: Iterable[Coin]) -> tuple[Key | None, ...]:
+    """Return the key of each output that is change, and None for each payment.
+
+    Change goes to a standard account on the inputs' network, or back to another account up to the amount that
+    the inputs of that account contribute.
+    """
+    contributed, networks = Counter[object](), set()
+    for key, amount in inputs:
+        if key:
+            contributed[key.account] += amount
+            networks.add(key.is_test)
+    change: list[Key | None] = []
+    for key, amount in outputs:
+        if key is None or not is_watched(key) or networks != {key.is_test}:
+            change.append(None)
+        elif key.is_usual:
+            change.append(key)
+        elif key.account in contributed and amount <= contributed[key.account]:
+            contributed[key.account] -= amount
+            change.append(key)
+        else:
+            change.append(None)
+    return tuple(change)
+
+
+def legacy_change(inputs: Iterable[Key | None], outputs: Iterable[Key | None]) -> tuple[Key | None, ...]:
+    """Return the outputs that release 0.2.0 treated as change: any amount to the account of any input."""
+    accounts = {key.account for key in inputs if key}
+    return tuple(
+        key if key and key.account in accounts and is_watched(key, _LEGACY_MAX_INDEX) else None
+        for key in outputs
+    )
+
+
+def is_watched(key: Key, max_index: int = MAX_INDEX) -> bool:
+    """Return whether a wallet that knows the key's account looks at the key's branch and index."""
+    return all(step in _BRANCHES for step in key.path[-2:-1]) and all(
+        step < max_index for step in key.path[-1:]
+    )

@@ -1,0 +1,259 @@
+"""Decoder for a PSBT from the viewpoint of one root key: the hashes to sign, and their effects (R34)."""
+
+from base64 import b64encode
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from hashlib import sha256
+from typing import Self
+
+from chains import addresses
+from chains.bitcoin import psbt, script
+from chains.bitcoin.change_outputs import find_change, legacy_change
+from chains.bitcoin.key_finder import P2PKH, P2TR, Key, Owner
+from chains.bitcoin.psbt import Fields, Psbt
+from chains.bitcoin.psbt_finalizer import finish, lacking
+from chains.bitcoin.serialization import Reader
+from chains.bitcoin.sighash import ALL, DEFAULT, Sighashes
+from chains.bitcoin.transaction import Input, Output, Transaction
+from chains.decoders.effects import NETWORK, Asset, Effect, Pay, Unknown, Unreadable
+from chains.schemes import BIP340, ECDSA
+from mpc.signing import MAX_ITEMS, Item, Signature, Tweak
+from mpc.xpub import ExtendedPublicKey, path_text
+
+_COIN = Asset("Bitcoin", symbol="BTC", decimals=8)
+# Test coins are worthless, so they have their own symbol and never count against a limit for BTC.
+_TEST_COIN = Asset("Bitcoin's test networks", symbol="test BTC", decimals=8)
+_SATOSHIS = 10**8
+_MAX_MONEY = 21_000_000 * _SATOSHIS
+_RETURN = b"\x6a"
+# The number of bytes that are shown of a script that has no address.
+_MAX_SHOWN = 80
+
+
+@dataclass(frozen=True)
+class Spend:
+    """A validated PSBT in which the vault's inputs and outputs are identified.
+
+    `spent` holds the outputs that the inputs spend. `keys` and `output_keys` hold the vault's key for each
+    input and each output, or None if it is foreign. `scheme` is the signature scheme of this request.
+    """
+
+    psbt: Psbt
+    spent: tuple[Output, ...]
+    keys: tuple[Key | None, ...]
+    output_keys: tuple[Key | None, ...]
+    scheme: str
+
+    @classmethod
+    def read(cls, data: bytes, root: ExtendedPublicKey, scheme: str) -> Self:
+        """Parse and validate a PSBT. Raises `Unreadable` if the keys below `root` should not sign it."""
+        parsed = Psbt.parse(data)
+        transaction, owner = parsed.transaction, Owner(root)
+        if len({each.outpoint for each in transaction.inputs}) < len(transaction.inputs):
+            raise Unreadable("a PSBT that spends an output twice")
+        spent = spent_by(parsed, scheme)
+        if not _sum(transaction.outputs) <= _sum(spent) <= _MAX_MONEY:
+            raise Unreadable("a PSBT that pays more than its inputs have")
+        keys = keys_of(owner, spent, parsed)
+        output_keys = tuple(
+            owner.key(output.script, psbt.paths(fields, psbt.OUTPUT_KEYS))
+            for output, fields in zip(transaction.outputs, parsed.outputs, strict=True)
+        )
+        spend = cls(parsed, spent, keys, output_keys, scheme)
+        if not 0 < len(spend.mine) <= MAX_ITEMS:
+            raise Unreadable(
+                f"a PSBT with {len(spend.mine)} inputs that this key signs with {scheme}: it needs 1 to"
+                f" {MAX_ITEMS}, each with the path of its key"
+            )
+        if any(psbt.sighash(parsed.inputs[index]) not in (DEFAULT, ALL) for index in spend.mine):
+            raise Unreadable("a PSBT that wants signatures with which others can change it")
+        return spend
+
+    @cached_property
+    def change(self) -> tuple[Key | None, ...]:
+        """Return the key of each output that is change, and None for each payment."""
+        inputs = zip(self.keys, (each.amount for each in self.spent), strict=True)
+        outputs = zip(self.output_keys, (each.amount for each in self.psbt.transaction.outputs), strict=True)
+        return find_change(inputs, outputs)
+
+    @property
+    def mixes_networks(self) -> bool:
+        """Return whether the vault's keys in the PSBT are at both test and main paths.
+
+        Only the path tells real coins from test coins, so such a PSBT could turn the former into the latter.
+        """
+        return len({key.is_test for key in (*self.keys, *self.output_keys) if key}) > 1
+
+    @cached_property
+    def mine(self) -> dict[int, Key]:
+        """Return the keys of the vault's inputs that this scheme signs, by input index."""
+        taproot = self.scheme == BIP340
+        return {index: key for index, key in enumerate(self.keys) if key and (key.kind == P2TR) == taproot}
+
+    @cached_property
+    def signing_items(self) -> tuple[Item, ...]:
+        """Return the signature hash, derivation path and tweaks of each input to sign."""
+        sighashes = Sighashes(self.psbt.transaction, self.spent)
+        return tuple(self._item(sighashes, index, key) for index, key in self.mine.items())
+
+    def _item(self, sighashes: Sighashes, index: int, key: Key) -> Item:
+        if key.kind == P2TR:
+            tweak = Tweak(script.tap_tweak(key.public), x_only=True)
+            return Item(sighashes.taproot(index, psbt.sighash(self.psbt.inputs[index])), key.path, (tweak,))
+        digest = sighashes.legacy if key.kind == P2PKH else sighashes.segwit
+        return Item(digest(index, script.p2pkh(key.public)), key.path)
+
+    @property
+    def total(self) -> int:
+        """Return the sum of all inputs, in satoshis."""
+        return _sum(self.spent)
+
+    @property
+    def fee(self) -> int:
+        return self.total - _sum(self.psbt.transaction.outputs)
+
+    @cached_property
+    def effects(self) -> tuple[Effect, ...]:
+        """Return the payments and warnings of the transaction, with the fee last."""
+        mixed = [Unknown("it mixes test and main paths, so real coins may pass for test coins")]
+        return *(mixed if self.mixes_networks else ()), *self._effects(self.change)
+
+    @property
+    def legacy_effects(self) -> tuple[Effect, ...]:
+        return tuple(self._effects(legacy_change(self.keys, self.output_keys)))
+
+    def _effects(self, changes: Sequence[Key | None]) -> Iterator[Effect]:
+        outputs = self.psbt.transaction.outputs
+        if others := [str(index) for index, key in enumerate(self.keys) if key is None]:
+            yield Unknown(f"others pay a part of it, with input {', '.join(others)}")
+        for output, change in zip(outputs, changes, strict=True):
+            if change is None:
+                yield self._effect(output)
+        yield Pay(self._coin, self.fee, NETWORK)
+
+    def _effect(self, output: Output) -> Effect:
+        if address := self._address(output):
+            return Pay(self._coin, output.amount, address)
+        data = f"0x{output.script[:_MAX_SHOWN].hex()}{'...' * (len(output.script) > _MAX_SHOWN)}"
+        if output.script.startswith(_RETURN) and not output.amount:
+            return Unknown(f"it publishes {data} (OP_RETURN)")
+        return Unknown(f"{self._amount(output)} go to a script that has no address, {data}")
+
+    @property
+    def data(self) -> bytes:
+        return self.psbt.encode()
+
+    @property
+    def text(self) -> str:
+        """Return a listing of all inputs and outputs for people."""
+        return "\n".join(self._lines())
+
+    def _lines(self) -> Iterator[str]:
+        for name, outputs, keys in (
+            ("Input", self.spent, self.keys),
+            ("Output", self.psbt.transaction.outputs, self.change),
+        ):
+            for index, (output, key) in enumerate(zip(outputs, keys, strict=True)):
+                ownership = f" (this vault's, {path_text(key.path)})" if key else ""
+                destination = self._address(output) or f"script 0x{output.script.hex()}"
+                yield f"{name} {index}: {self._amount(output)}, {destination}{ownership}"
+        if other_inputs := [
+            str(index) for index, key in enumerate(self.keys) if key and index not in self.mine
+        ]:
+            yield f"Signed by another request, with another scheme: input {', '.join(other_inputs)}"
+
+    def _amount(self, output: Output) -> str:
+        whole, rest = divmod(output.amount, _SATOSHIS)
+        return f"{whole:,}.{rest:08} {self._coin.symbol}"
+
+    def _address(self, output: Output) -> str:
+        return addresses.bitcoin(output.script, addresses.MAIN if self._coin == _COIN else addresses.TEST)
+
+    @cached_property
+    def _coin(self) -> Asset:
+        """Return BTC or test BTC, according to the coin type in the paths of the vault's inputs (BIP 44)."""
+        test = all(key.is_test for key in self.keys if key)
+        return _TEST_COIN if test else _COIN
+
+    def signed(self, signatures: Sequence[Signature]) -> Mapping[str, str]:
+        """Apply one signature per item, and return the result fields of the API.
+
+        `psbt` is the signed PSBT in Base64. Once no signature is missing, `transaction` is the final
+        transaction in hex. If some of the vault's inputs are still unsigned, `next_scheme` names their
+        scheme.
+        """
+        raw_signatures = (each.signature for each in signatures)
+        signed, transaction = finish(self.psbt, self.keys, dict(zip(self.mine, raw_signatures, strict=True)))
+        result = {"psbt": b64encode(signed.encode()).decode()}
+        if transaction:
+            result["transaction"] = transaction.encode().hex()
+        elif scheme := next_scheme(self.keys, signed):
+            result["next_scheme"] = scheme
+        return result
+
+
+def spent_by(parsed: Psbt, scheme: str) -> tuple[Output, ...]:
+    """Return the outputs that the PSBT's inputs spend.
+
+    Raises `Unreadable` if the PSBT does not prove them well enough for `scheme`.
+    """
+    inputs = zip(parsed.transaction.inputs, parsed.inputs, strict=True)
+    return tuple(_spent(f"input {index}", *each, scheme) for index, each in enumerate(inputs))
+
+
+def keys_of(owner: Owner, spent: Sequence[Output], parsed: Psbt) -> tuple[Key | None, ...]:
+    """Return the vault's key for each input, or None for a foreign input."""
+    return tuple(
+        owner.key(output.script, psbt.paths(fields, psbt.INPUT_KEYS))
+        for output, fields in zip(spent, parsed.inputs, strict=True)
+    )
+
+
+def next_scheme(keys: Sequence[Key | None], parsed: Psbt) -> str:
+    """Return the scheme of the signatures that the vault's inputs still lack, or "" if they lack none.
+
+    `keys` is the result of `keys_of`.
+    """
+    kinds = lacking(keys, parsed.inputs)
+    if not kinds:
+        return ""
+    return BIP340 if kinds == {P2TR} else ECDSA
+
+
+def _sum(outputs: Sequence[Output]) -> int:
+    return sum(each.amount for each in outputs)
+
+
+def _spent(name: str, spending: Input, fields: Fields, scheme: str) -> Output:
+    """Return the output that an input spends, after checking what the PSBT claims about it.
+
+    An ECDSA signature commits to no amount, or only to the amount of its own input. Two requests with
+    different false amounts could therefore combine into a transaction with a huge fee. For ECDSA the previous
+    transaction must be present, because its id proves the amount. Taproot signatures commit to all amounts.
+    """
+    claimed = Output.read(Reader(fields[psbt.SPENT])) if psbt.SPENT in fields else None
+    if psbt.PREVIOUS in fields:
+        previous = Transaction.parse(fields[psbt.PREVIOUS])
+        if previous.txid != spending.txid or spending.index >= len(previous.outputs):
+            raise Unreadable(
+                f"a PSBT whose {name} comes with another transaction than the one that it spends"
+            )
+        output = previous.outputs[spending.index]
+        if claimed not in (None, output):
+            raise Unreadable(f"a PSBT whose {name} spends something else than it says")
+    elif claimed and scheme == BIP340:
+        output = claimed
+    else:
+        raise Unreadable(f"a PSBT whose {name} lacks the transaction that it spends (non_witness_utxo)")
+    _check_scripts(name, output.script, fields)
+    return output
+
+
+def _check_scripts(name: str, output: bytes, fields: Fields) -> None:
+    """Check that the redeem and witness scripts match the hashes in the output (BIP 174, "Signer")."""
+    redeem, witness = fields.get(psbt.REDEEM_SCRIPT), fields.get(psbt.WITNESS_SCRIPT)
+    program = output if redeem is None else redeem
+    redeem_matches = redeem is None or output == script.to_script(redeem)
+    if not redeem_matches or (witness is not None and program != b"\0\x20" + sha256(witness).digest()):
+        raise Unreadable(f"a PSBT whose {name} comes with another script than the one that it spends")

@@ -1,0 +1,193 @@
+"""Decoder for the effects of EIP-712 typed data: permits, transfer authorizations and Safe transactions.
+
+The contract address and the chain id determine what a signature is for. The names in the domain are free text
+and are not trusted.
+"""
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+
+from chains.confusables import visible_text
+from chains.decoders.effects import UNLIMITED, Allow, Asset, Effect, Pay, Unknown, end
+from chains.decoders.eip712 import Address, TypedData, Value
+from chains.decoders.evm_contracts import Caller, permit_deadline, safe_transaction
+from chains.evm_networks import spoken
+
+# Permit2 has this address on nearly all chains (Uniswap/permit2). Permits for another address are reported as
+# unknown.
+_PERMIT2 = "0x000000000022D473030F116dDEE9F6B43aC78BA3"
+_PERMIT2_UNLIMITED = 2**160 - 1
+
+
+@dataclass(frozen=True)
+class _Signed:
+    """The chain and contract for which typed data is signed. `signer` is the address of the signing key."""
+
+    chain: str
+    contract: Address
+    signer: str
+    legacy: bool
+
+    def token(self) -> Asset:
+        return Asset(self.chain, self.contract)
+
+    def of(self, owner: str) -> str:
+        """Return `owner` as effects store it, which is "" for the signing key itself."""
+        return "" if owner == self.signer else str(owner)
+
+
+def effects(data: TypedData, signer: str, *, legacy: bool = False) -> Iterator[Effect]:
+    """Yield the effects of typed data, at least one. `signer` is the address of the signing key."""
+    domain, name = data.domain, data.type.partition("(")[0]
+    chain = f"chain {domain['chainId']}" if "chainId" in domain else "any chain"
+    contract = domain.get("verifyingContract")
+    decoder = _KNOWN.get(data.type, _transfer_from if _TRANSFER_FROM.fullmatch(data.type) else None)
+    decoded: list[Effect] = []
+    if decoder and contract and (decoder not in _OF_PERMIT2 or contract == _PERMIT2):
+        decoded += decoder(_Signed(chain, contract, signer, legacy), data.message)
+    # A known type can also yield nothing, such as a batch permit with an empty list of tokens.
+    if not decoded:
+        unknown = f"typed data ({name}) for {contract or 'any contract'} on {spoken(chain)}"
+        warning = _hidden(name, data.message)
+        yield Unknown(f"{unknown}{warning}", forbidden=bool(warning))
+        # An ERC-4337 operation of a Safe. Its type differs between versions of the module.
+        safe, call = data.message.get("safe"), data.message.get("callData")
+        if name == "SafeOp" and isinstance(safe, Address) and isinstance(call, bytes):
+            yield from Caller(chain).dangers(safe, call)
+        return
+    if "chainId" not in domain:
+        yield Unknown("it names no chain, so that it counts on every one")
+    yield from decoded
+
+
+def _hidden(name: str, message: Mapping[str, Value]) -> str:
+    """Return a warning if the message may stand for any permit or payment, or else "".
+
+    Contract accounts sign digests in their own name. A Safe that owns another Safe signs that Safe's
+    transactions as 66 bytes, so only a text is harmless in a SafeMessage.
+    """
+    content = next(iter(message.values())) if len(message) == 1 else None
+    if not isinstance(content, bytes):
+        return ""
+    if len(content) == 32:
+        return ": 32 bytes, as a digest has"
+    if name == "SafeMessage" and visible_text(content) is None:
+        return f": {len(content)} bytes that may stand for any transaction"
+    return ""
+
+
+_Known = Callable[[_Signed, Mapping[str, Value]], Iterator[Effect]]
+_KNOWN: dict[str, _Known] = {}
+
+
+def _typed(*types: str) -> Callable[[_Known], _Known]:
+    """Return a decorator that registers a decoder for messages with these EIP-712 type strings."""
+
+    def register(decoder: _Known) -> _Known:
+        _KNOWN.update(dict.fromkeys(types, decoder))
+        return decoder
+
+    return register
+
+
+# Tokens
+
+
+@_typed("Permit(address owner,address spender,uint256 value,uint256 nonce,uint256 deadline)")
+def _permit(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+    """Yield the allowance that an ERC-2612 permit grants."""
+    owner, deadline = signed.of(message["owner"]), permit_deadline(message["deadline"])
+    yield Allow(signed.token(), message["value"], message["spender"], owner=owner, deadline=deadline)
+
+
+@_typed("Permit(address holder,address spender,uint256 nonce,uint256 expiry,bool allowed)")
+def _all_or_nothing(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+    """Yield the allowance of a DAI permit, which predates ERC-2612 and is either unlimited or zero.
+
+    An expiry of 0 means that the permit never expires.
+    """
+    amount, owner = UNLIMITED if message["allowed"] else 0, signed.of(message["holder"])
+    deadline = permit_deadline(message["expiry"])
+    yield Allow(signed.token(), amount, message["spender"], owner=owner, deadline=deadline)
+
+
+@_typed(
+    *(
+        f"{name}WithAuthorization(address from,address to,uint256 value,uint256 validAfter,"
+        "uint256 validBefore,bytes32 nonce)"
+        for name in ("Transfer", "Receive")
+    )
+)
+def _transfer(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+    """Yield the payment that an ERC-3009 authorization allows."""
+    payer, deadline = signed.of(message["from"]), end(message["validBefore"])
+    yield Pay(signed.token(), message["value"], message["to"], payer, deadline)
+
+
+# Permit2, a contract that can transfer every token for which the owner has approved it
+
+_DETAILS = "PermitDetails(address token,uint160 amount,uint48 expiration,uint48 nonce)"
+# In the variants with a witness, additional fields describe what the spender's contract promises in return.
+_TRANSFER_FROM = re.compile(
+    r"Permit(Batch)?(Witness)?TransferFrom\(TokenPermissions(\[\])? permitted,address spender,uint256 nonce,"
+    r"uint256 deadline(,[^)]*)?\)(.*\))?TokenPermissions\(address token,uint256 amount\).*"
+)
+
+
+@_typed(
+    f"PermitSingle(PermitDetails details,address spender,uint256 sigDeadline){_DETAILS}",
+    f"PermitBatch(PermitDetails[] details,address spender,uint256 sigDeadline){_DETAILS}",
+)
+def _allowances(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+    for details in _several(message["details"]):
+        amount = UNLIMITED if details["amount"] == _PERMIT2_UNLIMITED else details["amount"]
+        # Expiration 0 means the block in which the permit is submitted (Allowance.updateAll), and the
+        # spender may choose any block up to the signature's deadline.
+        until, deadline = end(details["expiration"] or message["sigDeadline"]), end(message["sigDeadline"])
+        token = Asset(signed.chain, details["token"])
+        yield Allow(token, amount, message["spender"], until=until, deadline=deadline)
+
+
+def _transfer_from(context: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+    """Yield the one-time allowances of a Permit2 signature transfer. A witness is reported as unknown."""
+    for permission in _several(message["permitted"]):
+        token, until = Asset(context.chain, permission["token"]), end(message["deadline"])
+        yield Allow(token, permission["amount"], message["spender"], until=until)
+    if len(message) > len(("permitted", "spender", "nonce", "deadline")):
+        yield Unknown(f"what {message['spender']} has to do for it ({', '.join([*message][4:])})")
+
+
+def _several(value: Value) -> list[Value]:
+    return value if isinstance(value, list) else [value]
+
+
+_OF_PERMIT2 = (_allowances, _transfer_from)
+
+# Safe
+
+
+@_typed(
+    *(
+        f"SafeTx(address to,uint256 value,bytes data,uint8 operation,uint256 safeTxGas,uint256 {gas},"
+        "uint256 gasPrice,address gasToken,address refundReceiver,uint256 nonce)"
+        # The field is called dataGas before Safe 1.0.0, and baseGas since then.
+        for gas in ("dataGas", "baseGas")
+    )
+)
+def _safe(signed: _Signed, message: Mapping[str, Value]) -> Iterator[Effect]:
+    """Yield the effects of a Safe transaction that the key signs as one of the Safe's owners."""
+    yield from safe_transaction(
+        Caller(signed.chain, legacy=signed.legacy),
+        signed.contract,
+        _number(message["to"]),
+        message["value"],
+        message["data"],
+        message["operation"],
+        message["gasPrice"],
+        _number(message["refundReceiver"]),
+    )
+
+
+def _number(account: Address) -> int:
+    return int(account, 16)

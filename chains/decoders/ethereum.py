@@ -1,0 +1,154 @@
+"""Decoder and encoder for unsigned EVM transactions.
+
+It supports legacy transactions with and without EIP-155, and the types 1 to 4 of EIP-2930, EIP-1559, EIP-4844
+and EIP-7702.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from chains.decoders import rlp
+from chains.decoders.effects import NETWORK, Effect, Pay, Unknown, Unreadable
+from chains.decoders.evm_contracts import Caller, address, coin
+from chains.evm_networks import spoken
+from mpc.signing import Signature
+
+_LEGACY = 0
+_TYPES = range(1, 5)
+_CALL = ("to", "value", "data")
+_SINCE_1559 = ("chain_id", "nonce", "tip", "gas_price", "gas", *_CALL, "access_list")
+_FIELDS: Mapping[int, tuple[str, ...]] = {
+    _LEGACY: ("nonce", "gas_price", "gas", *_CALL),
+    1: ("chain_id", "nonce", "gas_price", "gas", *_CALL, "access_list"),
+    2: _SINCE_1559,
+    3: (*_SINCE_1559, "blob_price", "blobs"),
+    4: (*_SINCE_1559, "authorizations"),
+}
+_MAX_NUMBER, _HASH, _ACCOUNT = 32, 32, 20
+_GAS_OF_A_BLOB = 2**17
+
+
+@dataclass(frozen=True)
+class Transaction:
+    """An unsigned EVM transaction.
+
+    `gas_price` and `blob_price` are the maximum prices per unit of gas. An empty `to` creates a contract.
+    `chain_id` is None for a legacy transaction without EIP-155.
+    """
+
+    type: int
+    nonce: int
+    gas_price: int
+    gas: int
+    to: bytes
+    value: int
+    data: bytes
+    chain_id: int | None = None
+    tip: int = 0
+    access_list: tuple[rlp.Item, ...] = ()
+    blob_price: int = 0
+    blobs: tuple[bytes, ...] = ()
+    authorizations: tuple[tuple[bytes, ...], ...] = ()
+
+    @classmethod
+    def parse(cls, message: bytes) -> "Transaction":
+        """Parse an unsigned transaction. Raises `Unreadable` unless it is in its canonical encoding.
+
+        If two encodings were accepted, approvers could see one transaction and sign another (R34).
+        """
+        type = message[0] if message and message[0] in _TYPES else _LEGACY
+        items, names = rlp.decode(message[1:] if type else message), _FIELDS[type]
+        if type == _LEGACY and len(items) > len(names):
+            names += ("chain_id",)
+            # EIP-155 appends two empty items in place of the signature.
+            items = items[:-2]
+        if isinstance(items, bytes) or len(items) != len(names):
+            raise Unreadable("no transaction of Ethereum")
+        fields = {name: _READ.get(name, _number)(item) for name, item in zip(names, items, strict=True)}
+        parsed = cls(type, **fields)
+        if parsed.encode() != message:
+            raise Unreadable("a transaction in another form than Ethereum's")
+        return parsed
+
+    def encode(self) -> bytes:
+        """Return the bytes that are hashed and signed."""
+        if self.type == _LEGACY and self.chain_id is not None:
+            return self._encode(self.chain_id, 0, 0)
+        return self._encode()
+
+    def signed(self, signature: Signature) -> bytes:
+        """Return the signed transaction for broadcasting.
+
+        A transaction of type 3 is returned as blocks contain it, without its blobs.
+        """
+        v = signature.recovery_id
+        if self.type == _LEGACY:
+            # The value of v is defined in the Yellow Paper and in EIP-155.
+            v += 27 if self.chain_id is None else 35 + 2 * self.chain_id
+        r, s = signature.signature[:32], signature.signature[32:]
+        return self._encode(v, int.from_bytes(r), int.from_bytes(s))
+
+    def _encode(self, *end: int) -> bytes:
+        fields = [*(getattr(self, name) for name in _FIELDS[self.type]), *end]
+        items = [rlp.integer(each) if isinstance(each, int) else each for each in fields]
+        return (bytes([self.type]) if self.type else b"") + rlp.encode(items)
+
+    def effects(self, *, legacy: bool = False) -> Iterator[Effect]:
+        """Yield the effects of the transaction, with the maximum fee last."""
+        chain = "any chain" if self.chain_id is None else f"chain {self.chain_id}"
+        if self.chain_id is None:
+            yield Unknown("it names no chain, so that it can be sent on every one (EIP-155)")
+        if self.to:
+            yield from Caller(chain, legacy=legacy).call(self.to, self.value, self.data)
+        else:
+            yield Unknown(f"a new contract on {spoken(chain)}, which has {len(self.data)} bytes of code")
+            if self.value:
+                yield Pay(coin(chain), self.value, "that contract")
+        for _, contract, *_ in self.authorizations:
+            what = f"an account on {spoken(chain)} is handed to the contract {address(contract)}"
+            yield Unknown(f"{what} (EIP-7702)")
+        if self.blobs:
+            yield Unknown(f"{len(self.blobs)} blobs of data, of which it has only the hashes (EIP-4844)")
+        blobs = len(self.blobs) * _GAS_OF_A_BLOB * self.blob_price
+        yield Pay(coin(chain), self.gas * self.gas_price + blobs, NETWORK)
+
+
+def _number(item: rlp.Item) -> int:
+    return int.from_bytes(_bytes(item, *range(_MAX_NUMBER + 1)))
+
+
+def _bytes(item: rlp.Item, *sizes: int) -> bytes:
+    """Return an RLP item that must be a byte string, and must have one of `sizes` if any are given."""
+    if not isinstance(item, bytes) or (sizes and len(item) not in sizes):
+        raise Unreadable("a transaction with a field that Ethereum's have not")
+    return item
+
+
+def _list(item: rlp.Item, parse_entry: Callable[[rlp.Item], Any], size: int | None = None) -> tuple[Any, ...]:
+    """Parse each entry of an RLP list with `parse_entry`. `size` is the required length, if any."""
+    if isinstance(item, bytes) or size not in (None, len(item)):
+        raise Unreadable("a transaction with a field that Ethereum's have not")
+    return tuple(map(parse_entry, item))
+
+
+def _access(item: rlp.Item) -> tuple[Any, ...]:
+    """Parse an access list entry: an account and storage keys. It prepays gas and has no other effect."""
+    account, keys = _list(item, lambda part: part, 2)
+    return _bytes(account, _ACCOUNT), _list(keys, lambda key: _bytes(key, _HASH))
+
+
+def _authorization(item: rlp.Item) -> tuple[bytes, ...]:
+    """Parse an EIP-7702 authorization: chain id, contract, nonce and three signature values."""
+    parts = _list(item, _bytes, 6)
+    _bytes(parts[1], _ACCOUNT)
+    return parts
+
+
+_READ: Mapping[str, Callable[[rlp.Item], Any]] = {
+    "to": lambda item: _bytes(item, 0, _ACCOUNT),
+    "data": _bytes,
+    "access_list": lambda item: _list(item, _access),
+    "blobs": lambda item: _list(item, lambda each: _bytes(each, _HASH)),
+    "authorizations": lambda item: _list(item, _authorization),
+}

@@ -1,0 +1,194 @@
+"""Parser and serializer for Solana messages, the signed part of a transaction.
+
+It supports the legacy format, version 0, and version 1 of SIMD-0385.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Self
+
+from chains.byte_reader import Cursor
+from chains.decoders.effects import Unreadable
+from mpc.signing import Signature
+
+_KEY, _SIGNATURE = 32, 64
+_LEGACY, _VERSION_0, VERSION_1 = b"", b"\x80", b"\x81"
+# The maximum size of a transaction. No readable text fits as a message, because its first byte would demand
+# too many signatures.
+_MAX_TRANSACTION, _MAX_TRANSACTION_1 = 1232, 4096
+# The limits of version 1: for signatures, and for accounts and instructions.
+_MAX_SIGNERS, _MAX_PARTS = 12, 64
+# Each bit of the mask announces four bytes of settings. The first two bits together announce the priority
+# fee.
+_SETTINGS, _PRIORITY = 0b11111, 0b11
+
+
+@dataclass(frozen=True)
+class Instruction:
+    """An instruction. `program` and `accounts` are positions in the message's list of accounts."""
+
+    program: int
+    accounts: bytes
+    data: bytes
+
+    def is_a(self, pattern: tuple[bytes, int, int]) -> bool:
+        """Return whether the instruction has the pattern's data prefix, data length and account count."""
+        start, size, accounts = pattern
+        return self.data.startswith(start) and (len(self.data), len(self.accounts)) == (size, accounts)
+
+
+@dataclass(frozen=True)
+class Form:
+    """The fields of a Solana message.
+
+    `signers` is the number of accounts that sign, and the first of them pays the fee. `read_only` holds the
+    numbers of read-only signers and of other read-only accounts. `lookups` holds address lookup tables, each
+    with the positions of its writable and its read-only accounts. In version 1, `mask` tells which settings
+    are present and `settings` holds their values.
+    """
+
+    version: bytes
+    signers: int
+    read_only: bytes
+    accounts: tuple[bytes, ...]
+    blockhash: bytes
+    instructions: tuple[Instruction, ...]
+    lookups: tuple[tuple[bytes, bytes, bytes], ...] = ()
+    mask: int = 0
+    settings: bytes = b""
+
+    @classmethod
+    def parse(cls, message: bytes) -> Self:
+        """Parse a message. Raises `Unreadable` unless it is valid and in its canonical encoding (R34)."""
+        version = message[:1] if message[:1] in (_VERSION_0, VERSION_1) else _LEGACY
+        data = _Bytes(message.removeprefix(version))
+        signers, read_only = data.take(1)[0], data.take(2)
+        # A version 1 transaction has no byte for the number of signatures.
+        size = (version != VERSION_1) + _SIGNATURE * signers + len(message)
+        if size > (_MAX_TRANSACTION_1 if version == VERSION_1 else _MAX_TRANSACTION):
+            raise Unreadable("more than a transaction of Solana holds")
+        read = cls._read_1 if version == VERSION_1 else cls._read
+        parsed = read(data, version, signers, read_only)
+        if parsed.encode() != message or not parsed._fits():
+            raise Unreadable("no message of Solana")
+        return parsed
+
+    @classmethod
+    def _read(cls, data: "_Bytes", version: bytes, signers: int, read_only: bytes) -> Self:
+        """Parse the rest of a legacy or version 0 message."""
+        accounts = tuple(data.take(_KEY) for _ in range(data.size()))
+        blockhash = data.take(_KEY)
+        instructions = tuple(
+            Instruction(data.take(1)[0], data.sized(), data.sized()) for _ in range(data.size())
+        )
+        lookups = (
+            (data.take(_KEY), data.sized(), data.sized()) for _ in range(data.size() if version else 0)
+        )
+        return cls(version, signers, read_only, accounts, blockhash, instructions, tuple(lookups))
+
+    @classmethod
+    def _read_1(cls, data: "_Bytes", version: bytes, signers: int, read_only: bytes) -> Self:
+        mask, blockhash = int.from_bytes(data.take(4), "little"), data.take(_KEY)
+        instructions, accounts = data.take(2)
+        keys = tuple(data.take(_KEY) for _ in range(accounts))
+        settings = data.take(4 * mask.bit_count())
+        heads = [(*data.take(2), int.from_bytes(data.take(2), "little")) for _ in range(instructions)]
+        parts = tuple(
+            Instruction(program, data.take(account_count), data.take(size))
+            for program, account_count, size in heads
+        )
+        return cls(version, signers, read_only, keys, blockhash, parts, mask=mask, settings=settings)
+
+    def encode(self) -> bytes:
+        """Return the bytes that are signed."""
+        head = self.version + bytes([self.signers]) + self.read_only
+        if self.version == VERSION_1:
+            return head + b"".join(self._parts_1())
+        parts = [_list(self.accounts), self.blockhash]
+        parts.append(
+            _list(
+                [
+                    bytes([each.program]) + _sized(each.accounts) + _sized(each.data)
+                    for each in self.instructions
+                ]
+            )
+        )
+        if self.version:
+            parts.append(
+                _list([table + _sized(written) + _sized(read) for table, written, read in self.lookups])
+            )
+        return head + b"".join(parts)
+
+    def _parts_1(self) -> Sequence[bytes]:
+        return (
+            self.mask.to_bytes(4, "little"),
+            self.blockhash,
+            bytes([len(self.instructions), len(self.accounts)]),
+            *self.accounts,
+            self.settings,
+            *(
+                bytes([each.program, len(each.accounts)]) + len(each.data).to_bytes(2, "little")
+                for each in self.instructions
+            ),
+            *(each.accounts + each.data for each in self.instructions),
+        )
+
+    def signed(self, signature: Signature) -> bytes | None:
+        """Return the signed transaction for broadcasting, or None unless this key is the only signer."""
+        if self.accounts[: self.signers] != (signature.public_key,):
+            return None
+        if self.version == VERSION_1:
+            return self.encode() + signature.signature
+        return _list([signature.signature]) + self.encode()
+
+    @property
+    def priority_fee(self) -> int:
+        """Return the total priority fee that a version 1 message sets, in lamports."""
+        return int.from_bytes(self.settings[:8], "little") if self.mask & _PRIORITY else 0
+
+    def _fits(self) -> bool:
+        """Return whether the counts and positions are consistent, as Solana requires before execution."""
+        if self.version == VERSION_1 and not self._fits_1():
+            return False
+        loaded = sum(len(written) + len(read) for _, written, read in self.lookups)
+        return self.read_only[0] < self.signers <= len(self.accounts) - self.read_only[1] and all(
+            0 < each.program < len(self.accounts)
+            and max(each.accounts, default=0) < len(self.accounts) + loaded
+            for each in self.instructions
+        )
+
+    def _fits_1(self) -> bool:
+        return (
+            self.mask <= _SETTINGS
+            and self.mask & _PRIORITY in (0, _PRIORITY)
+            and self.signers <= _MAX_SIGNERS
+            and max(len(self.accounts), len(self.instructions)) <= _MAX_PARTS
+            and len(set(self.accounts)) == len(self.accounts)
+        )
+
+
+class _Bytes(Cursor):
+    def size(self) -> int:
+        """Read a compact-u16: seven bits per byte, least significant first."""
+        size = 0
+        for shift in (0, 7, 14):
+            byte = self.take(1)[0]
+            size |= (byte & 0x7F) << shift
+            if byte < 0x80:
+                return size
+        raise Unreadable("a length that no message of Solana has")
+
+    def sized(self) -> bytes:
+        return self.take(self.size())
+
+
+def _size(size: int) -> bytes:
+    return bytes([size]) if size < 0x80 else bytes([size & 0x7F | 0x80]) + _size(size >> 7)
+
+
+def _sized(data: bytes) -> bytes:
+    return _size(len(data)) + data
+
+
+def _list(parts: Sequence[bytes]) -> bytes:
+    return _size(len(parts)) + b"".join(parts)

@@ -1,0 +1,105 @@
+"""Middleware that limits the size of request bodies, even if Content-Length is missing or wrong."""
+
+import asyncio
+import logging
+import uuid
+
+from django.conf import settings
+
+from config.middleware.asgi_types import (
+    WALLETS_PREFIX,
+    App,
+    Message,
+    Receive,
+    Scope,
+    Send,
+    error_body,
+    is_under,
+    json_answer,
+)
+from config.middleware.response_signing import PREFIX
+
+logger = logging.getLogger("quorate.api")
+
+_INVALID = 2006
+# If the server closes the connection while the client is still sending, the client loses the response (RFC
+# 9112, 9.6). The rest of an oversized body is therefore read and discarded, within these limits.
+_DRAIN_BYTES = 64 * 1024 * 1024
+_DRAIN_S = 5.0
+_IDLE_S = 0.5
+
+
+class BodyCap:
+    """ASGI middleware that reads the body up to the limit and passes it on in one message, with its true
+    length.
+    """
+
+    def __init__(self, app: App) -> None:
+        self._app = app
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            await self._app(scope, receive, send)
+            return
+        is_client_api = is_under(scope, PREFIX) or is_under(scope, WALLETS_PREFIX)
+        limit = settings.MAX_API_BODY_BYTES if is_client_api else settings.MAX_BODY_BYTES
+        body = await _read(scope, receive, limit)
+        if body is None:
+            await _drain(scope, receive)
+            await _refuse(scope, send, limit)
+            return
+        sent = False
+
+        async def replay() -> Message:
+            nonlocal sent
+            if sent:
+                return await receive()  # only a disconnect can follow the body
+            sent = True
+            return {"type": "http.request", "body": body, "more_body": False}
+
+        headers = [(name, value) for name, value in scope["headers"] if name != b"content-length"]
+        headers.append((b"content-length", str(len(body)).encode()))
+        await self._app({**scope, "headers": headers}, replay, send)
+
+
+async def _read(scope: Scope, receive: Receive, limit: int) -> bytes | None:
+    """Return the request body, or None if it exceeds `limit` bytes or its Content-Length is invalid."""
+    declared = [value for name, value in scope["headers"] if name == b"content-length"]
+    if any(not value.isdigit() or len(value) > 15 or int(value) > limit for value in declared):
+        return None
+    body = bytearray()
+    while True:
+        message = await receive()
+        if message["type"] != "http.request":
+            return bytes(body)  # the client has disconnected, which Django detects by itself
+        body += message.get("body", b"")
+        if len(body) > limit:
+            return None
+        if not message.get("more_body", False):
+            return bytes(body)
+
+
+async def _drain(scope: Scope, receive: Receive) -> None:
+    """Read and discard the rest of the request body, so that the client can receive the error response."""
+    if any(name == b"expect" for name, _ in scope["headers"]):
+        return  # the client waits for "100 Continue" and gets the error response instead
+    clock = asyncio.get_running_loop().time
+    end, left = clock() + _DRAIN_S, _DRAIN_BYTES
+    while left > 0 and clock() < end:
+        try:
+            message = await asyncio.wait_for(receive(), _IDLE_S)
+        except TimeoutError:
+            return
+        if message["type"] != "http.request" or not message.get("more_body", False):
+            return
+        left -= len(message.get("body", b""))
+
+
+async def _refuse(scope: Scope, send: Send, limit: int) -> None:
+    error_id = uuid.uuid4().hex
+    logger.info("%s %s %s: body above %d bytes", error_id, scope["method"], ascii(scope["path"]), limit)
+    message = f"the body is larger than {limit} bytes"
+    is_wallet_api = is_under(scope, WALLETS_PREFIX)
+    body = {"error": message} if is_wallet_api else error_body(_INVALID, message, error_id)
+    for part in json_answer(400, body, close=True):
+        await send(part)

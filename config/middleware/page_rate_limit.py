@@ -1,0 +1,59 @@
+"""The rate limit for web pages: per user, or per IP address before login.
+
+The limit leaves room for a person who reads, votes and keeps a few live pages open. Guesses of passwords and
+TOTP codes are counted separately, in `quorate.accounts.services.lockout`.
+"""
+
+from collections.abc import Awaitable, Callable
+
+from asgiref.sync import markcoroutinefunction, sync_to_async
+from django.conf import settings
+from django.http import HttpRequest, JsonResponse
+from django.http.response import HttpResponseBase
+from django.shortcuts import render
+
+from quorate.runtime import rate_limiter
+
+_PAGES = ("/account/", "/admin/")
+
+
+class PageRates:
+    """Middleware that responds with 429 and Retry-After, before the view runs, if the rate limit is exceeded.
+
+    It is asynchronous, because all of the coordinator's middleware must be.
+    """
+
+    async_capable = True
+    sync_capable = False
+
+    def __init__(self, get_response: Callable[[HttpRequest], Awaitable[HttpResponseBase]]) -> None:
+        self._next = get_response
+        markcoroutinefunction(self)
+
+    async def __call__(self, request: HttpRequest) -> HttpResponseBase:
+        if request.path.startswith(_PAGES) and (seconds := await sync_to_async(_wait)(request)):
+            return _refusal(request, seconds)
+        return await self._next(request)
+
+
+def _wait(request: HttpRequest) -> int:
+    """Count the request and return how many seconds the client must wait, or 0 if the request is allowed."""
+    bucket = f"user:{request.user.pk}" if request.user.is_authenticated else f"address:{_address(request)}"
+    per_second, burst = settings.QUORATE["PAGE_RATE"], settings.QUORATE["PAGE_BURST"]
+    return rate_limiter.take(f"pages:{bucket}", per_second=per_second, burst=burst)
+
+
+def _address(request: HttpRequest) -> str:
+    return str(request.META.get("REMOTE_ADDR", ""))
+
+
+def _refusal(request: HttpRequest, seconds: int) -> HttpResponseBase:
+    message = f"Too many pages at once: wait {seconds} s."
+    response: HttpResponseBase
+    if request.method == "POST" and request.content_type == "application/json":
+        response = JsonResponse({"error": message, "field": ""}, status=429)
+    else:
+        response = render(request, "accounts/busy.html", {"words": message}, status=429)
+    response["Retry-After"] = str(seconds)
+    response["Cache-Control"] = "no-store"
+    return response

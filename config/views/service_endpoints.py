@@ -1,0 +1,85 @@
+"""Views for the health checks (/livez, /readyz), /metrics, the response key and the API docs page."""
+
+import hmac
+from ipaddress import ip_address
+
+from django.conf import settings
+from django.http import HttpRequest, HttpResponse, JsonResponse
+from django.shortcuts import render
+from django.views.decorators.cache import never_cache
+from django.views.decorators.http import require_safe
+
+from config.middleware.response_signing import next_public_key, public_key
+from config.views import metrics as site_metrics
+from config.views.readiness import readiness
+
+
+@require_safe
+def response_key(request: HttpRequest) -> JsonResponse:
+    """Return the public key that verifies the coordinator's responses.
+
+    This is only the coordinator's own claim. Clients must compare it with the key that they got from the
+    operator.
+    """
+    next_key = {"next_public_key": next_public_key()} if next_public_key() else {}
+    return JsonResponse({"algorithm": "Ed25519", "public_key": public_key(), **next_key})
+
+
+@require_safe
+@never_cache
+def alive(request: HttpRequest) -> HttpResponse:
+    """Respond with 200 while the process is running. The database and the workers are not checked."""
+    return HttpResponse("ok\n", content_type="text/plain")
+
+
+@require_safe
+@never_cache
+def ready(request: HttpRequest) -> JsonResponse:
+    """Respond with 200 if the coordinator is ready and 503 if not. The body says which check failed, but not
+    why.
+
+    With ?jobs=1, the workers and beat must be running too. Without them no TSS request is completed.
+    """
+    result = readiness()
+    is_ready = result.does_jobs if request.GET.get("jobs") == "1" else result.ready
+    body = {
+        "ready": is_ready,
+        "checks": result.checks,
+        "oldest_due_job_s": result.oldest_due_job_s,
+        "last_sweep_s": result.last_sweep_s,
+    }
+    return JsonResponse(body, status=200 if is_ready else 503)
+
+
+@require_safe
+@never_cache
+def metrics(request: HttpRequest) -> HttpResponse:
+    """Serve the Prometheus metrics to clients with METRICS_TOKEN, or on loopback if no token is set."""
+    if not _may_read_metrics(request):
+        return HttpResponse("metrics are for this machine, or for the bearer of METRICS_TOKEN\n", status=403)
+    return HttpResponse(site_metrics.exposition(), content_type=site_metrics.CONTENT_TYPE)
+
+
+def _may_read_metrics(request: HttpRequest) -> bool:
+    token = settings.QUORATE["METRICS_TOKEN"]
+    if token:
+        authorization = request.headers.get("Authorization", "")
+        return hmac.compare_digest(authorization.encode(), f"Bearer {token}".encode())
+    # A request that a local proxy has forwarded arrives from loopback but originates elsewhere.
+    if any(name.lower().startswith(("x-forwarded-", "forwarded", "via")) for name in request.headers):
+        return False
+    try:
+        return ip_address(request.META.get("REMOTE_ADDR", "")).is_loopback
+    except ValueError:
+        return False
+
+
+@require_safe
+def api_page(request: HttpRequest) -> HttpResponse:
+    """Serve the page that displays the OpenAPI document. It loads no third-party scripts or styles."""
+    response = render(request, "api_docs/page.html")
+    response["Content-Security-Policy"] = (
+        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; "
+        "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+    )
+    return response

@@ -1,0 +1,424 @@
+"""The demo's main scenario: create a root key, share it with more groups, recover a lost holder, and sign.
+
+Each step is recorded when it starts and when it succeeds, so an interrupted demo resumes where it stopped.
+"""
+
+import shutil
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from coincurve import PublicKey
+
+from client import ApiError, Quorate
+from mpc.xpub import ExtendedPublicKey, parse_path
+from quickstart import payments
+from quickstart.nodes import DemoNode, in_parallel
+from quickstart.processes import Processes
+from quickstart.state_file import Record
+from wire.address_list import Wanted, address_list
+
+MAIN, SIGNING, RECOVERY = ("alice", "bob", "carol"), ("service", "alice"), ("service", "carol", "erin")
+LOST, SPARE = "bob", "dave"
+MESSAGE, SIGNING_PATH = "Quorate signs", "m/0/7"
+TERMINAL = ("Success", "KeyGeneratingFailed", "KeyHolderConfirmationFailed")
+# A request in one of these states is submitted again, because a user's experiments may have ended it.
+_CALLED_OFF = ("Rejected", "Expired", "Cancelled", "Unsatisfiable")
+_OPEN = ("AwaitingApproval", "Approved", "Running")
+_WRONG_STATE = 2029
+_PATIENCE_S = 120
+
+
+class StoryFailed(Exception):
+    """A step that did not end as expected. The message says why."""
+
+
+class _Overtaken(Exception):
+    """A signal that somebody else has already generated the vault's key."""
+
+
+@dataclass(frozen=True)
+class Step:
+    """One request of the scenario.
+
+    `name` is its key in the state file, and `group` is the key under which the target group's ID is stored.
+    `voters` are the nodes whose approvals are enough. `holders` have shares of the group afterwards. `make`
+    submits the request and returns its ID.
+    """
+
+    name: str
+    title: str
+    voters: tuple[str, ...]
+    holders: tuple[str, ...]
+    group: str
+    make: Callable[[], str]
+
+
+class Story:
+    """The runner that submits each step to the API and checks the result in the nodes' own stores (R3)."""
+
+    def __init__(
+        self,
+        *,
+        api: Quorate,
+        record: Record,
+        nodes: Mapping[str, DemoNode],
+        processes: Processes,
+        say: Callable[[str], None],
+        by_hand: bool,
+        way_in: Callable[[str], str],
+    ) -> None:
+        self._api = api
+        self._record = record
+        self._nodes = nodes
+        self._processes = processes
+        self._say = say
+        self._by_hand = by_hand
+        self._way_in = way_in
+        self._told: set[str] = set()
+        self._ids = {entry["name"]: entry["tss_node_id"] for entry in record.data["nodes"]}
+        self._ids["service"] = record.data["service_node_id"]
+
+    def run(self) -> None:
+        """Run every step that has not succeeded yet. Raises `StoryFailed`."""
+        now_main = tuple(SPARE if name == LOST else name for name in MAIN)
+        main_group, signing_group, recovery_group = "main_group_id", "signing_group_id", "recovery_group_id"
+        self._make_key(
+            Step("key_gen", "KeyGen: a root key for 2 of 3", MAIN, MAIN, main_group, self._key_gen)
+        )
+        self._hand_over_anchor()
+        for group, kind, holders, dealers in (
+            (signing_group, "SigningGroup", SIGNING, ("alice", "bob")),
+            (recovery_group, "RecoveryGroup", RECOVERY, ("alice", "carol")),
+        ):
+            self._make_group(group, kind, holders)
+            title = f"KeyGenFromKeyGroup: shares of the same key for 2 of {len(holders)}, a {kind}"
+            voters = tuple(dict.fromkeys((*dealers, *holders)))
+            self._do(Step(kind, title, voters, holders, group, self._from_main(group)))
+        self._lose_a_node()
+        title = f"Recovery: the Recovery group gives {SPARE} the lost holder's place"
+        # In the Recovery group, the service signer approves automatically, and carol's vote for Main also
+        # counts.
+        self._do(Step("recovery", title, now_main, now_main, main_group, self._recovery))
+        title = "Refresh: new shares for the Main group, old ones worthless"
+        self._do(Step("refresh", title, now_main, now_main, main_group, self._refresh))
+        title = f"Sign: the Signing group signs {MESSAGE!r} with the key at {SIGNING_PATH}"
+        self._do(Step("sign", title, SIGNING, SIGNING, signing_group, self._sign))
+        self._check_signature()
+        self._pay_by_rule()
+
+    def check_keys(self) -> None:
+        """Check that every holder of every group has the root keys that the coordinator reports."""
+        groups = (("main_group_id", (*MAIN, SPARE)), ("signing_group_id", SIGNING))
+        for group, holders in (*groups, ("recovery_group_id", RECOVERY)):
+            self._check_group(group, tuple(name for name in holders if name != LOST))
+        self._say("All holders have the same root keys, read from their own stores:")
+        for curve, key in sorted(self._claimed().items()):
+            self._say(f"  {curve:9} {key}")
+        self._show_addresses()
+
+    def _show_addresses(self) -> None:
+        """Print the vault's first addresses, after checking them against the verified root keys (R3)."""
+        roots = [ExtendedPublicKey.parse(key, curve.lower()) for curve, key in self._claimed().items()]
+        path = f"/vaults/{self._record.data['vault_id']}/addresses"
+        self._say("So the vault is paid at:")
+        for chain in ("btc", "eth", "sol"):
+            shown = self._api.get(path, chain=chain, count="1")
+            if shown != address_list(roots, Wanted(chain=chain, count=1)):
+                raise StoryFailed(
+                    f"The coordinator shows {shown}, which is not of the key that the nodes hold"
+                )
+            self._say(f"  {chain:9} {shown['addresses'][0]['address']}")
+
+    # Methods that submit the request of each step.
+
+    def _key_gen(self) -> str:
+        if self._claimed():
+            raise _Overtaken
+        return self._request("KeyGen", "main_group_id", "First key of the demo")
+
+    def _from_main(self, group: str) -> Callable[[], str]:
+        return lambda: self._request(
+            "KeyGenFromKeyGroup", group, "Shares for another group", source="main_group_id"
+        )
+
+    def _recovery(self) -> str:
+        data = self._record.data
+        path = f"/vaults/{data['vault_id']}/groups/{data['main_group_id']}/holders/{self._ids[LOST]}/replace"
+        self._api.post(path, {"new_tss_node_id": self._ids[SPARE]})
+        return self._request("Recovery", "main_group_id", f"{LOST} lost his node", source="recovery_group_id")
+
+    def _refresh(self) -> str:
+        body = {
+            "type": "Refresh",
+            "target_group_id": self._record.data["main_group_id"],
+            "description": "After the loss of a node",
+        }
+        request = self._api.post(f"/vaults/{self._record.data['vault_id']}/requests", body)
+        return str(request["tss_request_id"])
+
+    def _sign(self) -> str:
+        item = {"message": MESSAGE.encode().hex(), "path": SIGNING_PATH}
+        body = {
+            "type": "Sign",
+            "target_group_id": self._record.data["signing_group_id"],
+            "description": "A message that anybody can verify",
+            "sign": {"scheme": "ecdsa", "hash": "sha256", "items": [item]},
+        }
+        request = self._api.post(f"/vaults/{self._record.data['vault_id']}/requests", body)
+        return str(request["tss_request_id"])
+
+    def _check_signature(self) -> None:
+        """Verify the signature with an independent library, under a key derived from the root key."""
+        request = self._api.get(f"/requests/{self._record.data['requests']['sign']}")
+        (signature,) = request["signatures"]
+        root = ExtendedPublicKey.parse(self._claimed()["SECP256K1"], "secp256k1")
+        key = root.derive(parse_path(SIGNING_PATH)).key
+        if not PublicKey(key).verify(bytes.fromhex(signature["der"]), MESSAGE.encode()):
+            raise StoryFailed("The signature does not verify under the key that the nodes hold")
+        self._say(f"  Verified under the key {key.hex()}:")
+        self._say(f"  {signature['der']}")
+
+    def _pay_by_rule(self) -> None:
+        """Show that alice's node signs a payment that its rule allows, and refuses a larger one (R35)."""
+        vault = f"/vaults/{self._record.data['vault_id']}"
+        # A vault from an older demo has no address book, which the rule needs for the recipient's name.
+        if "paid" in self._record.data or "book" not in self._api.get(f"{vault}/policy")["policy"]:
+            return
+        alice, action = self._nodes["alice"], "ask" if self._by_hand else "auto"
+        alice.write_policy(action, payments.RULE)
+        title = f"Sign: {payments.in_words(payments.transaction(payments.PAID, 0))}"
+        self._do(
+            Step("pay", title, SIGNING, SIGNING, "signing_group_id", lambda: self._pay(payments.PAID, 0))
+        )
+        self._say("  A rule of alice's node allows it: to payroll, at most 20,000 USDC.")
+        self._say(f"Sign: {payments.in_words(payments.transaction(payments.REFUSED, 1))}")
+        request_id = self._pay(payments.REFUSED, 1)
+        self._say(f"  alice's node refuses: {self._refusal(request_id)}")
+        self._api.post(f"/requests/{request_id}/cancel")
+        alice.write_policy(action)
+        self._record.update(paid=True)
+
+    def _pay(self, usdc: int, nonce: int) -> str:
+        payload = {"as": "evm", "data": payments.transaction(usdc, nonce).hex(), "path": payments.PATH}
+        body = {
+            "type": "Sign",
+            "target_group_id": self._record.data["signing_group_id"],
+            "description": "Salaries",
+            "sign": {"scheme": "ecdsa", "payloads": [payload]},
+        }
+        return str(
+            self._api.post(f"/vaults/{self._record.data['vault_id']}/requests", body)["tss_request_id"]
+        )
+
+    def _refusal(self, request_id: str) -> str:
+        deadline = time.monotonic() + _PATIENCE_S
+        while time.monotonic() < deadline:
+            self._processes.check()
+            if refusals := self._api.get(f"/requests/{request_id}/approvals")["refusals"]:
+                return str(refusals[0]["message"])
+            time.sleep(0.1)
+        raise StoryFailed("No node has refused a payment above its rule for two minutes")
+
+    def _request(self, type: str, target: str, description: str, *, source: str = "") -> str:
+        data = self._record.data
+        body: dict[str, Any] = {
+            "type": type,
+            "target_key_share_holder_group_id": data[target],
+            "description": description,
+        }
+        if source:
+            body["source_key_share_holder_group"] = {"key_share_holder_group_id": data[source]}
+        request = self._api.post(f"/wallets/mpc/vaults/{data['vault_id']}/tss_requests", body)
+        return str(request["tss_request_id"])
+
+    # Methods that run the steps.
+
+    def _make_key(self, step: Step) -> None:
+        """Create the vault and its key, and move to a new vault if somebody else created the key first."""
+        while True:
+            self._make_vault()
+            self._make_group(step.group, "MainGroup", MAIN)
+            try:
+                return self._do(step)
+            except _Overtaken:
+                self._say("  Somebody else has made this vault's key: the demo goes on in a new vault.")
+                self._record.update(vault_id=None, requests={}, **{step.group: None})
+
+    def _make_vault(self) -> None:
+        if self._record.data.get("vault_id"):
+            return
+        number = self._record.data.get("vaults", 0) + 1
+        name = f"Treasury {number}" if number > 1 else "Treasury"
+        vault = self._api.post("/wallets/mpc/vaults", {"name": name, "vault_type": "Org-Controlled"})
+        self._say(f"Vault {name}: {vault['vault_id']}")
+        self._api.put(f"/vaults/{vault['vault_id']}/policy", {"book": payments.BOOK.to_json()})
+        self._record.update(vault_id=vault["vault_id"], vaults=number)
+
+    def _make_group(self, key: str, kind: str, names: tuple[str, ...]) -> None:
+        if self._record.data.get(key):
+            return
+        holders = [
+            {
+                "name": name,
+                "type": "Cobo" if name == "service" else "API",
+                "tss_node_id": self._ids[name],
+                "signer": True,
+            }
+            for name in names
+        ]
+        body = {
+            "key_share_holder_group_type": kind,
+            "participants": len(names),
+            "threshold": 2,
+            "key_share_holders": holders,
+        }
+        path = f"/wallets/mpc/vaults/{self._record.data['vault_id']}/key_share_holder_groups"
+        group = self._api.post(path, body)
+        self._say(f"{kind}, 2 of {len(names)} ({', '.join(names)}): {group['key_share_holder_group_id']}")
+        self._record.update(**{key: group["key_share_holder_group_id"]})
+
+    def _do(self, step: Step) -> None:
+        """Submit the step's request unless that was already done, and wait until it succeeds."""
+        if any(result["step"] == step.name for result in self._record.data["results"]):
+            return
+        if step.name not in self._record.data.get("requests", {}):
+            self._say(step.title)
+        started = time.monotonic()
+        while True:
+            requests = self._record.data.get("requests", {})
+            if step.name not in requests:
+                requests = {**requests, step.name: self._ask(step)}
+                self._record.update(requests=requests)
+            request = self._follow(requests[step.name], step)
+            if request["status"] == "Success":
+                break
+            ended = f"The request ended as {request['state']}: {request['state_reason']}"
+            if request["state"] not in _CALLED_OFF:
+                raise StoryFailed(ended)
+            self._say(f"  {ended}. It is asked for again.")
+            self._record.update(requests={name: id for name, id in requests.items() if name != step.name})
+        self._check_group(step.group, step.holders)
+        vault = self._api.get(f"/wallets/mpc/vaults/{self._record.data['vault_id']}")
+        result = {
+            "step": step.name,
+            "tss_request_id": request["tss_request_id"],
+            "type": request["type"],
+            "status": request["status"],
+            "seconds": round(time.monotonic() - started, 2),
+            "root_pubkeys": vault["root_pubkeys"],
+        }
+        self._record.update(results=[*self._record.data["results"], result])
+
+    def _ask(self, step: Step) -> str:
+        """Submit the step's request and return its ID, or the ID of somebody else's equivalent request."""
+        while True:
+            try:
+                return step.make()
+            except ApiError as error:
+                group = self._record.data[step.group]
+                path = f"/vaults/{self._record.data['vault_id']}/requests"
+                newest = next(iter(self._api.get(path, group=group, limit="1")["data"]), None)
+                if error.body["error_code"] != _WRONG_STATE or newest is None:
+                    raise
+                if step.title.startswith(f"{newest['type']}:") and newest["state"] in (*_OPEN, "Succeeded"):
+                    self._say(f"  Somebody else has asked for it already: {newest['tss_request_id']}")
+                    return str(newest["tss_request_id"])
+                if newest["state"] not in _OPEN:
+                    raise
+                self._say(f"  Somebody else's {newest['type']} of the same group comes first.")
+                self._follow(newest["tss_request_id"], step)
+
+    def _hand_over_anchor(self) -> None:
+        """Pin the vault's trust anchor on the nodes that will join its key.
+
+        The anchor comes from a holder and not from the coordinator (R6).
+        """
+        if self._record.data.get("anchor_pinned"):
+            return
+        anchor = self._nodes[MAIN[0]].export_anchor(self._record.data["vault_id"])
+        joining = [node for name, node in self._nodes.items() if name not in MAIN]
+        self._say("Nodes that will join the key pin its anchor, taken from alice's own store ...")
+        in_parallel(lambda node: node.pin_anchor(anchor), joining)
+        self._record.update(anchor_pinned=True)
+
+    def _lose_a_node(self) -> None:
+        if "lost_node" in self._record.data:
+            return
+        self._say(f"{LOST}'s node is lost: its process is stopped and its state deleted.")
+        self._processes.end(f"node-{LOST}")
+        shutil.rmtree(self._nodes[LOST].folder)
+        self._record.update(lost_node=LOST)
+
+    # Methods that wait for requests and check their results.
+
+    def _follow(self, request_id: str, step: Step) -> dict[str, Any]:
+        """Print a request's progress until it ends, and return the request."""
+        if self._by_hand:
+            self._say_where_to_look(request_id, step)
+            self._say("  Approve it with each holder's node (see what it is with `show`):")
+            for name in step.voters:
+                if name not in ("service", self._record.data.get("lost_node")):
+                    self._say(f"    {self._nodes[name].typed('approve', request_id)}")
+        shown = ""
+        patience = None if self._by_hand else time.monotonic() + _PATIENCE_S
+        while True:
+            self._processes.check()
+            request: dict[str, Any] = self._api.get(f"/requests/{request_id}")
+            votes = request["approvals"]["votes"]
+            counts = (f"{vote['side']} {vote['received']} ({vote['needed']} needed)" for vote in votes)
+            line = f"  {request['state']}, approvals: {', '.join(counts)}"
+            if line != shown:
+                self._say(line)
+                shown = line
+            if request["status"] in TERMINAL:
+                break
+            if patience is not None and time.monotonic() > patience:
+                why = self._api.get(f"/requests/{request_id}/explain")["summary"]
+                raise StoryFailed(f"The request is still {request['state']} after two minutes: {why}")
+            time.sleep(0.1)
+        return request
+
+    def _say_where_to_look(self, request_id: str, step: Step) -> None:
+        data = self._record.data
+        new = [name for name in step.voters if name in data["people"] and name not in self._told]
+        for name in new:
+            self._say(f"  {name} comes in, once, by {data['recover_url']}#{self._way_in(name)}")
+        if new and not self._told:
+            card = self._nodes[new[0]].typed("card")
+            self._say(
+                "  Who wants to vote with a passkey adds one there, saves its file, and tells the node, for"
+            )
+            self._say("  requests made from then on:")
+            self._say(f"    {card} add-passkey FILE")
+            self._say(f"    {card} method both")
+        self._told |= set(new)
+        self._say(
+            f"  Open {data['admin_url']}inbox/ as one of the holders, click the request and read what it"
+        )
+        self._say("  would do. The words of its digest must be those that the holder's own node prints; its")
+        self._say("  link to the ceremony shows the rounds as they happen:")
+        self._say(f"    {self._nodes[step.voters[0]].typed('show', request_id)}")
+
+    def _check_group(self, group: str, holders: tuple[str, ...]) -> None:
+        """Check that each holder's store has the root keys that the coordinator claims (R3)."""
+        data, expected = self._record.data, self._claimed()
+        path = f"/wallets/mpc/vaults/{data['vault_id']}/key_share_holder_groups/{data[group]}"
+        epoch = self._api.get(path)["epoch"]
+        deadline = time.monotonic() + 30
+        nodes = [self._nodes[name] for name in holders]
+        while True:
+            held = in_parallel(lambda node: node.root_public_keys(data[group], epoch), nodes)
+            different = [keys for keys in held if keys and keys != expected]
+            if different:
+                raise StoryFailed(f"A node holds {different[0]}, the coordinator shows {expected}")
+            if all(held):
+                return
+            if time.monotonic() > deadline:
+                raise StoryFailed("A holder has not stored its share of the key for 30 seconds.")
+
+    def _claimed(self) -> dict[str, str]:
+        """Return the vault's root public keys by curve, as the coordinator reports them."""
+        vault = self._api.get(f"/wallets/mpc/vaults/{self._record.data['vault_id']}")
+        return {entry["curve"]: entry["root_pubkey"] for entry in vault["root_pubkeys"]}

@@ -1,0 +1,105 @@
+"""Registration, removal and usage tracking of a user's passkeys."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from django.contrib.auth.models import User
+from django.db import IntegrityError, transaction
+from django.utils import timezone
+
+from mpc.encoding import tagged_hash
+from quorate.accounts.errors import AccountError, invalid
+from quorate.accounts.models import Passkey
+from quorate.accounts.services import challenges, webauthn
+from quorate.accounts.services.audit_events import record
+from wire.canonical_json import Json
+
+MAX_PASSKEYS = 10
+_TIMEOUT_MS = 300_000
+
+
+def creation_options(*, user: User) -> dict[str, Any]:
+    """Return the `navigator.credentials.create` options for a new passkey, with bytes in base64url."""
+    rp_id, _ = webauthn.site()
+    existing_ids = [webauthn.encode(bytes.fromhex(each.credential_id)) for each in user.passkeys.all()]
+    return {
+        "publicKey": {
+            "challenge": webauthn.encode(challenges.give(user)),
+            "rp": {"id": rp_id, "name": "Quorate"},
+            "user": {
+                "id": webauthn.encode(user_handle(user)),
+                "name": user.get_username(),
+                "displayName": user.get_username(),
+            },
+            "pubKeyCredParams": [{"type": "public-key", "alg": alg} for alg in webauthn.ALGORITHMS],
+            "authenticatorSelection": {"residentKey": "required", "userVerification": "required"},
+            "excludeCredentials": [{"type": "public-key", "id": each} for each in existing_ids],
+            "attestation": "none",
+            "timeout": _TIMEOUT_MS,
+        }
+    }
+
+
+def register(*, user: User, label: str, answer: Json) -> Passkey:
+    """Verify the browser's registration response and store the new passkey. Raises AccountError."""
+    if not label.strip():
+        raise invalid("label", "say how you call this passkey")
+    _, client_data = webauthn.response(answer, "clientDataJSON")
+    challenge = webauthn.challenge_in(client_data)
+    challenges.use_up(challenge, user)
+    credential = webauthn.registered(answer, challenge, label.strip())
+    if user.passkeys.count() >= MAX_PASSKEYS:
+        raise AccountError(409, f"an account has at most {MAX_PASSKEYS} passkeys: remove one first")
+    with transaction.atomic():
+        try:
+            with transaction.atomic():
+                passkey = Passkey.objects.create(
+                    user=user, credential_id=credential.id.hex(), credential=credential.to_json()
+                )
+        except IntegrityError:
+            raise AccountError(409, "this passkey is registered already") from None
+        record(user, "passkey.added", credential_id=passkey.credential_id, label=credential.label)
+    return passkey
+
+
+def remove(*, user: User, passkey_id: int) -> None:
+    """Delete one of the user's passkeys. Raises AccountError 404.
+
+    The passkey stays on a holder's card until the node's operator removes it there.
+    """
+    with transaction.atomic():
+        passkey = Passkey.objects.filter(user=user, pk=passkey_id).first()
+        if passkey is None:
+            raise AccountError(404, "you have no such passkey")
+        passkey.delete()
+        record(user, "passkey.removed", credential_id=passkey.credential_id)
+
+
+def newest(passkeys: Iterable[Passkey]) -> Passkey:
+    """Return the passkey that was used last. A passkey that was never used counts from its creation."""
+    return max(passkeys, key=lambda each: (each.used_at or each.created_at, each.pk))
+
+
+def used(passkey: Passkey, counter: int) -> None:
+    """Store the signature counter of a verified signature, and record an alarm if it decreased (R9).
+
+    Call this inside the caller's transaction, after all its other changes.
+    """
+    outdated = Passkey.objects.filter(pk=passkey.pk, counter__lt=counter)
+    increased = outdated.update(counter=counter, used_at=timezone.now())
+    # An authenticator without a counter always reports 0, and a resubmitted signature repeats its counter.
+    # Neither case is an alarm.
+    if not increased and counter < passkey.counter:
+        record(
+            passkey.user,
+            "passkey.alarm",
+            credential_id=passkey.credential_id,
+            reason=f"its counter fell from {passkey.counter} to {counter}: there may be a copy of it",
+        )
+    elif not increased:
+        Passkey.objects.filter(pk=passkey.pk).update(used_at=timezone.now())
+
+
+def user_handle(user: User) -> bytes:
+    """Return the WebAuthn user handle, an opaque account id that contains no personal data."""
+    return tagged_hash("quorate/user-handle/v1", str(user.pk).encode())

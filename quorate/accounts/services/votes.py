@@ -1,0 +1,319 @@
+"""Passkey votes, with which users approve or reject requests on behalf of their holders (R9)."""
+
+import time
+from dataclasses import dataclass
+from typing import Any
+
+from django.conf import settings
+from django.contrib.auth.models import User
+from nacl.signing import SigningKey
+
+from mpc.encoding import tagged_hash
+from quorate.accounts.errors import AccountError, invalid
+from quorate.accounts.models import Passkey
+from quorate.accounts.services import passkeys, webauthn
+from quorate.audit import throttle
+from tss.documents import cards_of, intent_of
+from tss.errors import ItemRefused
+from tss.models import Approval, Decision, SignedBy, TssRequest
+from tss.nodes import confirmation_codes
+from tss.voting import passkey_votes
+from vaults.actors import Actor
+from vaults.errors import ServiceError
+from vaults.models import Member, Node
+from vaults.scopes import VOTING_ROLES
+from wire.canonical_json import CanonicalError, Json, canonical_bytes, check_value
+from wire.fields import WireError
+from wire.holder_card import HolderCard
+from wire.passkey_approval import MAX_REASON, PasskeyApproval, challenge
+from wire.vote_checks import check_passkey
+from wire.webauthn_assertion import PasskeyError
+
+# The length of the confirmation code that a node sends to its holder (R33).
+CODE_DIGITS = 6
+_RECEIPT_TAG = "quorate/receipt/v1"
+_STATUS = {
+    "own_request": 403,
+    "no_vote": 403,
+    "unknown_digest": 404,
+    "closed": 409,
+    "already_decided": 409,
+    "passkey_out_of_time": 409,
+    "bad_time": 409,
+}
+_SAID = {
+    "approve": "Your passkey's approval is in. It counts once your node has approved as well.",
+    "reject": "You have rejected this request. It has ended, and your node will never take part.",
+    "withdraw": "Your approval is taken back.",
+}
+_WITH_THE_NODE = "Your node has it. What it says stands here in a moment."
+
+
+@dataclass(frozen=True)
+class Seat:
+    """A holder node for which a member may vote on a request."""
+
+    request: TssRequest
+    member: Member
+    node: Node
+
+
+def options(
+    *,
+    user: User,
+    request_id: str,
+    decision: str,
+    reason: str,
+    node_id: str,
+    credential_id: str,
+    opened_by: str,
+) -> dict[str, Any]:
+    """Return the `navigator.credentials.get` options with which the user's passkey signs a vote.
+
+    If `node_id` is "", the first of the user's holders that has not voted is chosen. If `credential_id` (hex)
+    is "", the passkey that opened the session (`session_credential_id`) is chosen, or else the most recently
+    used passkey. Raises AccountError.
+    """
+    _check_reason(reason)
+    holder = _seat(user, request_id, node_id, decision)
+    passkey = _passkey_for(holder, user, credential_id or opened_by, chosen=bool(credential_id))
+    now = time.time_ns() // 1_000_000
+    fields: dict[str, Any] = {
+        "digest": bytes.fromhex(holder.request.digest),
+        "decision": decision,
+        "node_id": holder.node.tss_node_id,
+        "credential_id": bytes.fromhex(passkey.credential_id),
+        "time": now,
+        "reason": reason,
+    }
+    return {
+        **webauthn.asking(challenge(**fields), passkey.credential["rp_id"], fields["credential_id"]),
+        "digest": holder.request.digest,
+        "time": now,
+        "node_id": holder.node.tss_node_id,
+    }
+
+
+def vote(
+    *,
+    user: User,
+    request_id: str,
+    decision: str,
+    reason: str,
+    time_ms: int,
+    node_id: str,
+    answer: Json,
+    code: str = "",
+) -> dict[str, str]:
+    """Verify and record a passkey vote. Return the request's new state, a message and the node's id.
+
+    `time_ms` and `node_id` are the values that `options` returned. `code` is the confirmation code that the
+    holder's node sent to the user, if any (R33). The code is relayed to the node and is not stored. Raises
+    AccountError.
+    """
+    _check_reason(reason)
+    holder = _seat(user, request_id, node_id, decision)
+    code = _read_code(code) if code else ""
+    credential_id, client_data, authenticator_data, signature = webauthn.response(
+        answer, "clientDataJSON", "authenticatorData", "signature"
+    )
+    passkey = Passkey.objects.filter(user=user, credential_id=credential_id.hex()).first()
+    if passkey is None:
+        raise _denied(holder, AccountError(403, "this passkey is not one of your account", "credential"))
+    if not abs(time.time_ns() // 1_000_000 - time_ms) <= webauthn.MAX_AGE_MS:
+        raise _denied(holder, AccountError(403, "this is too old: press the button again", "time"))
+    try:
+        approval = PasskeyApproval.from_json(
+            {
+                "v": 1,
+                "digest": holder.request.digest,
+                "decision": decision,
+                "node_id": holder.node.tss_node_id,
+                "credential_id": credential_id.hex(),
+                "time": time_ms,
+                "reason": reason,
+                "authenticator_data": authenticator_data.hex(),
+                "client_data": client_data.hex(),
+                "signature": signature.hex(),
+            },
+            "vote",
+        )
+        if _card(holder).credential(credential_id) is None:
+            return _vote_on_the_node(holder, passkey, approval, code)
+        passkey_votes.vote(
+            actor=Actor.of_member(holder.member),
+            node=holder.node,
+            value=approval.to_json(),
+            then=lambda counter: passkeys.used(passkey, counter),
+        )
+    except ItemRefused as error:
+        raise AccountError(_STATUS.get(error.code, 400), error.message) from None
+    except WireError as error:
+        raise invalid(error.field.removeprefix("vote."), error.message) from None
+    if code:
+        _hand_over(holder, code)
+    holder.request.refresh_from_db()
+    return {"state": holder.request.state, "message": _SAID[decision], "node_id": holder.node.tss_node_id}
+
+
+def _vote_on_the_node(holder: Seat, passkey: Passkey, approval: PasskeyApproval, code: str) -> dict[str, str]:
+    """Verify a vote by a passkey that is newer than the request's roster, and relay it to the holder's node.
+
+    Only the holder's own node accepts such a vote. It acts on a rejection immediately, and on an approval
+    only together with its confirmation code (R13, R33).
+    """
+    if approval.decision == Decision.APPROVE and not code:
+        raise invalid("code", "this passkey is newer than the group's shares: type the code from your node")
+    cards = {approval.node_id: HolderCard.from_json(holder.node.holder_card)}
+    try:
+        counter = check_passkey(approval, intent_of(holder.request.intent), approval.digest, cards)
+    except PasskeyError as error:
+        raise _denied(
+            holder, AccountError(403, f"the passkey's vote does not count: {error.message}")
+        ) from None
+    passkeys.used(passkey, counter)
+    _hand_over(holder, code, approval)
+    return {"state": holder.request.state, "message": _WITH_THE_NODE, "node_id": holder.node.tss_node_id}
+
+
+def _card(holder: Seat) -> HolderCard:
+    """Return the holder's card as it appears in the request's roster."""
+    return cards_of(holder.request)[holder.node.tss_node_id]
+
+
+def _read_code(code: str) -> str:
+    """Return the digits of a confirmation code without whitespace. Raises AccountError."""
+    digits = "".join(code.split())
+    if not (digits.isascii() and digits.isdigit() and len(digits) == CODE_DIGITS):
+        raise invalid("code", f"the code has {CODE_DIGITS} digits")
+    return digits
+
+
+def _hand_over(holder: Seat, code: str, vote: PasskeyApproval | None = None) -> None:
+    """Relay a confirmation code and an optional vote to the holder's node. Raises AccountError 503."""
+    try:
+        confirmation_codes.hand_over(holder.node, holder.request.digest, code, vote)
+    except ServiceError as error:
+        raise AccountError(503, error.message) from None
+
+
+def pass_on(*, user: User, request_id: str, code: str, node_id: str) -> str:
+    """Relay a confirmation code for an earlier passkey approval to the node, and return a message.
+
+    Raises AccountError.
+    """
+    holders = _seats(user, request_id, node_id)
+    code = _read_code(code)
+    approval_filter = {"request": holders[0].request, "kind": SignedBy.PASSKEY, "decision": Decision.APPROVE}
+    nodes = set(Approval.objects.filter(**approval_filter).values_list("node", flat=True))
+    holder = next((each for each in holders if each.node.pk in nodes), None)
+    if holder is None:
+        raise AccountError(409, "approve with your passkey first: the code counts together with it")
+    _hand_over(holder, code)
+    return _WITH_THE_NODE
+
+
+def receipt(*, user: User, request_id: str, node_id: str) -> dict[str, Any]:
+    """Return a receipt for the user's latest passkey vote, signed with the API response signing key.
+
+    Raises AccountError.
+    """
+    holders = _seats(user, request_id, node_id)
+    rows = Approval.objects.filter(
+        request=holders[0].request, kind=SignedBy.PASSKEY, node__in=[each.node for each in holders]
+    )
+    row = rows.order_by("-received_at").first()
+    if row is None:
+        raise AccountError(404, "no passkey has voted for your holder in this request")
+    body: dict[str, Any] = {
+        "v": 1,
+        "request_id": holders[0].request.id,
+        "digest": holders[0].request.digest,
+        "decision": row.decision,
+        "received": int(row.received_at.timestamp() * 1000),
+        "vote": row.signed,
+    }
+    key = SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
+    signature = key.sign(tagged_hash(_RECEIPT_TAG, canonical_bytes(body))).signature
+    return {**body, "signature": signature.hex()}
+
+
+def _seats(user: User, request_id: str, node_id: str) -> list[Seat]:
+    """Return the user's holders that vote on the request, or only `node_id` if it is given.
+
+    Raises AccountError 403 if there are none. Raises 404 if the user has no voting role in the request's
+    organisation, so that outsiders cannot tell whether the request exists (P08).
+    """
+    request = TssRequest.objects.filter(pk=request_id).first()
+    members = Member.objects.filter(user=user, role__in=VOTING_ROLES).select_related("organisation")
+    member = members.filter(organisation=request.organisation_id).first() if request else None
+    if request is None or member is None:
+        raise AccountError(404, "there is no such request for you")
+    nodes = Node.objects.filter(owner=member, votes__request=request).order_by("votes__pk")
+    if node_id:
+        nodes = nodes.filter(pk=node_id)
+    holders = [Seat(request, member, node) for node in nodes]
+    if not holders:
+        raise AccountError(403, "you own no holder that votes in this request", "node_id" if node_id else "")
+    return holders
+
+
+def _seat(user: User, request_id: str, node_id: str, decision: str) -> Seat:
+    """Choose which of the user's holders casts the next vote.
+
+    This is the first holder without a passkey vote or, for a withdrawal, the first holder with one.
+    """
+    holders = _seats(user, request_id, node_id)
+    voted = set(
+        Approval.objects.filter(request=holders[0].request, kind=SignedBy.PASSKEY).values_list(
+            "node", flat=True
+        )
+    )
+    is_withdrawal = decision == Decision.WITHDRAW
+    return next((each for each in holders if (each.node.pk in voted) == is_withdrawal), holders[0])
+
+
+def _passkey_for(holder: Seat, user: User, preferred: str, *, chosen: bool) -> Passkey:
+    """Return the user's passkey `preferred` if it is on the holder's card, or else the most recently used
+    one.
+
+    If the user picked the passkey explicitly (`required`), there is no fallback. Raises AccountError.
+    """
+    # The card in the roster may be as old as the group's shares, so fall back to the current card.
+    cards = (_card(holder), HolderCard.from_json(holder.node.holder_card))
+    passkeys_by_card = [Passkey.objects.filter(user=user, credential_id__in=_ids(card)) for card in cards]
+    usable = list(passkeys_by_card[0]) or list(passkeys_by_card[1])
+    if not usable:
+        raise AccountError(
+            409,
+            "none of your passkeys is on your holder's card: add one on the node (card add-passkey)",
+        )
+    match = next((each for each in usable if each.credential_id == preferred), None)
+    if match is None and chosen:
+        raise AccountError(403, "this passkey is not on the holder's card", "credential_id")
+    return match or passkeys.newest(usable)
+
+
+def _ids(card: HolderCard) -> list[str]:
+    return [each.id.hex() for each in card.credentials]
+
+
+def _check_reason(reason: str) -> None:
+    if len(reason) > MAX_REASON or not reason.isprintable():
+        raise invalid("reason", f"must be at most {MAX_REASON} printable characters")
+    try:
+        check_value(reason, "reason")
+    except CanonicalError as error:
+        raise invalid("reason", error.message) from None
+
+
+def _denied(holder: Seat, error: AccountError) -> AccountError:
+    """Record a refused vote in the audit log, with throttling, and return `error` for the caller to raise."""
+    if throttle.due((holder.member.pk, holder.request.pk, error.message)):
+        Actor.of_member(holder.member).did(
+            "denied",
+            f"tss_request:{holder.request.id}",
+            {"reason": error.message},
+            holder.request.organisation_id,
+        )
+    return error

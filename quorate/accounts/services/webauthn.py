@@ -1,0 +1,136 @@
+"""Parsing and validation of the WebAuthn data that browsers exchange for passkeys."""
+
+import base64
+from typing import Any, cast
+
+from django.conf import settings
+from fido2.cose import ES256 as Es256Key
+from fido2.cose import RS256 as Rs256Key
+from fido2.cose import CoseKey
+from fido2.cose import EdDSA as EdDsaKey
+from fido2.server import Fido2Server
+from fido2.webauthn import PublicKeyCredentialRpEntity, RegistrationResponse
+
+from quorate.accounts.errors import invalid
+from wire.canonical_json import CanonicalError, Json, parse_json
+from wire.fields import WireError
+from wire.passkey_credential import EDDSA, ES256, RS256, RSA_EXPONENT, Credential
+
+# The COSE identifiers of ES256, EdDSA and RS256, in order of preference.
+ALGORITHMS = (-7, -8, -257)
+_MAX_TEXT = 16_384
+# A signature must arrive soon after it was requested. After this time the user must sign again (P17).
+MAX_AGE_MS = 5 * 60 * 1000
+
+
+def site() -> tuple[str, tuple[str, ...]]:
+    """Return the configured WebAuthn relying party id and its exact allowed origins."""
+    return settings.WEBAUTHN_RP_ID, tuple(sorted(settings.WEBAUTHN_ORIGINS))
+
+
+def encode(data: bytes) -> str:
+    """Encode bytes as base64url without padding, which is how WebAuthn represents them in JSON."""
+    return base64.urlsafe_b64encode(data).rstrip(b"=").decode()
+
+
+def decode(text: Json, field: str) -> bytes:
+    """Decode unpadded base64url text. Raises AccountError for `field` if the text is invalid."""
+    if not isinstance(text, str) or len(text) > _MAX_TEXT:
+        raise invalid(field, "must be base64url text")
+    try:
+        return base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
+    except ValueError:
+        raise invalid(field, "must be base64url text") from None
+
+
+def asking(challenge: bytes, rp_id: str, *credential_ids: bytes) -> dict[str, Any]:
+    """Return the options for `navigator.credentials.get`.
+
+    Without `credential_ids`, the user may choose any passkey.
+    """
+    return {
+        "publicKey": {
+            "challenge": encode(challenge),
+            "rpId": rp_id,
+            "allowCredentials": [
+                {"type": "public-key", "id": encode(credential_id)} for credential_id in credential_ids
+            ],
+            "userVerification": "required",
+            "timeout": MAX_AGE_MS,
+        }
+    }
+
+
+def response(credential_json: Json, *names: str) -> tuple[bytes, ...]:
+    """Return the credential id and the named response fields of a PublicKeyCredential in JSON form.
+
+    Raises AccountError.
+    """
+    if not isinstance(credential_json, dict) or not isinstance(credential_json.get("response"), dict):
+        raise invalid("credential", "must be the browser's answer")
+    parts = (decode(credential_json["response"].get(name), f"credential.response.{name}") for name in names)
+    return decode(credential_json.get("rawId"), "credential.rawId"), *parts
+
+
+def challenge_in(client_data: bytes) -> bytes:
+    """Return the challenge from clientDataJSON. The other fields are verified later."""
+    try:
+        parsed = parse_json(client_data, max_bytes=_MAX_TEXT)
+    except CanonicalError:
+        parsed = None
+    if not isinstance(parsed, dict):
+        raise invalid("credential.response.clientDataJSON", "must be an object")
+    return decode(parsed.get("challenge"), "credential.response.clientDataJSON.challenge")
+
+
+def registered(credential_json: Json, challenge: bytes, label: str) -> Credential:
+    """Verify a registration response against this relying party, and return the new credential.
+
+    Raises AccountError.
+    """
+    rp_id, origins = site()
+    response(credential_json, "clientDataJSON", "attestationObject")
+    server = Fido2Server(
+        PublicKeyCredentialRpEntity(id=rp_id, name="Quorate"), verify_origin=lambda origin: origin in origins
+    )
+    state = {"challenge": encode(challenge), "user_verification": "required"}
+    try:
+        parsed = cast(RegistrationResponse, RegistrationResponse.from_dict(credential_json))
+        data = server.register_complete(state, parsed).credential_data
+    except (ValueError, TypeError, KeyError, AttributeError, AssertionError, IndexError) as error:
+        # The parsers of fido2 raise many different exception types for malformed input.
+        raise invalid("credential", f"the registration does not hold: {error}") from None
+    if data is None or parsed.raw_id != data.credential_id:
+        raise invalid("credential", "the registration has no key")
+    if parsed.response.client_data.cross_origin:
+        raise invalid("credential", "it was made inside another site's page")
+    algorithm, public_key = _public_key(data.public_key)
+    fields = {
+        "id": data.credential_id.hex(),
+        "algorithm": algorithm,
+        "public_key": public_key.hex(),
+        "rp_id": rp_id,
+        "origins": list(origins),
+        "user_verification": "required",
+        "label": label,
+    }
+    try:
+        return Credential.from_json(fields)
+    except WireError as error:
+        raise invalid(error.field.removeprefix("credential."), error.message) from None
+
+
+def _public_key(key: CoseKey) -> tuple[str, bytes]:
+    """Convert a COSE key to the algorithm name and key bytes that a holder's card uses.
+
+    The bytes are a compressed point for ES256, an Ed25519 key for EdDSA, or the modulus for RS256.
+    """
+    if isinstance(key, Es256Key) and key.get(-1) == 1:
+        x, y = key[-2], key[-3]
+        if len(x) == len(y) == 32:
+            return ES256, bytes([2 + y[-1] % 2]) + x
+    if isinstance(key, EdDsaKey) and key.get(-1) == 6:
+        return EDDSA, bytes(key[-2])
+    if isinstance(key, Rs256Key) and key.get(-2) == RSA_EXPONENT.to_bytes(3, "big"):
+        return RS256, bytes(key[-1])
+    raise invalid("credential", "only ES256, EdDSA and RS256 keys are taken")

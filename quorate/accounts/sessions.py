@@ -1,0 +1,112 @@
+"""Login sessions, and the middleware that ends a session when its role or credential changes (A15)."""
+
+import time
+from collections.abc import Awaitable, Callable
+from hashlib import sha256
+from typing import Any
+
+from asgiref.sync import iscoroutinefunction, markcoroutinefunction, sync_to_async
+from django.conf import settings
+from django.contrib import auth
+from django.contrib.auth.models import User
+from django.http import HttpRequest, HttpResponseBase
+
+from quorate.accounts.models import OneTimeCodes
+from vaults.models import Member
+
+_AUTHENTICATED_AT, _PASSKEY, _CODES, _MEMBERSHIPS = "authenticated_at", "passkey", "codes", "memberships"
+_PROVIDER = "provider"
+# Sensitive actions, such as changing credentials, require a login within this many seconds.
+RECENT_S = 10 * 60
+
+
+def begin(
+    request: HttpRequest,
+    user: User,
+    passkey_id: str = "",
+    codes_id: int | None = None,
+    provider_id: int | None = None,
+) -> None:
+    """Log the user in, and store in the session which credential was used.
+
+    Pass `passkey_id` (the credential id in hex) for a passkey login, `codes_id` (the id of the TOTP row) for
+    a password login, or `provider_id` (the id of the `ProviderSession`) for an SSO login.
+    """
+    auth.login(request, user, backend="django.contrib.auth.backends.ModelBackend")
+    request.session[_AUTHENTICATED_AT] = int(time.time())
+    request.session[_PASSKEY] = passkey_id
+    request.session[_CODES] = codes_id
+    request.session[_PROVIDER] = provider_id
+    request.session[_MEMBERSHIPS] = _memberships(user)
+
+
+def is_open(request: HttpRequest) -> bool:
+    """Return whether the user logged in through this app, for example with a passkey or two factors."""
+    return request.user.is_authenticated and _AUTHENTICATED_AT in request.session
+
+
+def is_recent(request: HttpRequest) -> bool:
+    """Return whether the user logged in within the last `RECENT_S` seconds."""
+    return bool(time.time() - request.session.get(_AUTHENTICATED_AT, 0) < RECENT_S)
+
+
+def passkey_of(request: HttpRequest) -> str:
+    """Return the credential id (hex) of the passkey that opened the session, or "" for other logins."""
+    return str(request.session.get(_PASSKEY, ""))
+
+
+def codes_replaced(request: HttpRequest, codes_id: int) -> None:
+    """Bind the session to the user's new TOTP row, so that replacing the old row does not end it."""
+    if request.session.get(_CODES) is not None:
+        request.session[_CODES] = codes_id
+
+
+class EndWithRole:
+    """Middleware that logs a user out if their memberships or roles have changed since the login.
+
+    It also logs the user out if the passkey, authenticator app or SSO session behind the login is gone. It is
+    async, like all of the coordinator's middleware, and does no work for a request without a session cookie.
+    """
+
+    async_capable = True
+    sync_capable = False
+
+    def __init__(self, get_response: Callable[[HttpRequest], Awaitable[HttpResponseBase]]) -> None:
+        self._next = get_response
+        if iscoroutinefunction(get_response):
+            markcoroutinefunction(self)
+
+    async def __call__(self, request: HttpRequest) -> HttpResponseBase:
+        if settings.SESSION_COOKIE_NAME in request.COOKIES:
+            await sync_to_async(_end_if_changed)(request)
+        return await self._next(request)
+
+
+def _end_if_changed(request: HttpRequest) -> None:
+    user: Any = request.user
+    if not user.is_authenticated:
+        return
+    current_hash = _memberships(user)
+    # A session that did not start on our login page is bound to the roles that it is first seen with.
+    if request.session.setdefault(_MEMBERSHIPS, current_hash) != current_hash or _lost_its_key(request, user):
+        auth.logout(request)
+
+
+def _lost_its_key(request: HttpRequest, user: User) -> bool:
+    """Return whether the credential that opened the session was removed, which must also end the session."""
+    if credential_id := passkey_of(request):
+        return not user.passkeys.filter(credential_id=credential_id).exists()
+    if (provider_id := request.session.get(_PROVIDER)) is not None:
+        # Imported late, because it takes as long to load as everything else together.
+        from quorate.accounts.services import oidc
+
+        return not oidc.holds(provider_id, user)
+    codes_id = request.session.get(_CODES)
+    return codes_id is not None and not OneTimeCodes.objects.filter(pk=codes_id, user=user).exists()
+
+
+def _memberships(user: User) -> str:
+    """Return a hash of the user's memberships, roles, staff flag and superuser flag."""
+    rows = Member.objects.filter(user=user).order_by("pk").values_list("pk", "role")
+    text = f"{user.is_staff} {user.is_superuser} {[(str(pk), role) for pk, role in rows]}"
+    return sha256(text.encode()).hexdigest()

@@ -1,0 +1,31 @@
+"""URL patterns under /account/."""
+
+from django.urls import path
+
+import vaults.api.converters  # noqa: F401 - registers <id:...>
+from quorate.accounts.views import freezing, login, oidc, passkeys, passwords, totp, votes
+
+urlpatterns = [
+    path("", login.home),
+    path("login", login.login),
+    path("login/options", login.options),
+    path("login/passkey", login.passkey),
+    path("logout", login.logout),
+    path("provider", oidc.begin, name="provider"),
+    path("provider/back", oidc.back, name="provider_back"),
+    path("provider/logout", oidc.logged_out),
+    path("recover", login.recover),
+    path("password", passwords.password),
+    path("passkeys", passkeys.listing),
+    path("passkeys/options", passkeys.options),
+    path("passkeys/register", passkeys.register),
+    path("passkeys/<int:passkey_id>/remove", passkeys.remove),
+    path("passkeys/<int:passkey_id>/credential", passkeys.download),
+    path("totp", totp.totp),
+    path("vaults/<id:vault_id>/freeze/options", freezing.options),
+    path("vaults/<id:vault_id>/freeze", freezing.freeze),
+    path("requests/<id:request_id>/vote/options", votes.options),
+    path("requests/<id:request_id>/vote", votes.vote),
+    path("requests/<id:request_id>/code", votes.code),
+    path("requests/<id:request_id>/receipt", votes.receipt),
+]

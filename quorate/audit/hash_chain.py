@@ -1,0 +1,114 @@
+"""The hash chain of the audit log: how a row is hashed, and verification that finds the first bad row."""
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from mpc.encoding import tagged_hash
+from wire.audit_checkpoint import Checkpoint, link_hash
+from wire.canonical_json import Json, canonical_bytes
+from wire.fields import Fields
+
+GENESIS = "00" * 32
+_CONTENT_TAG = "quorate/audit-row/v1"
+
+
+@dataclass(frozen=True)
+class Entry:
+    """An audit log row from the database or from an export. Hashes are hex and `time` is in Unix
+    milliseconds.
+    """
+
+    sequence: int
+    time: int
+    organisation_id: str
+    actor: str
+    act: str
+    subject: str
+    detail: str
+    previous_hash: str
+    hash: str
+
+    @classmethod
+    def from_json(cls, value: Json, path: str) -> "Entry":
+        """Parse one line of an export. Raises WireError."""
+        fields = Fields(value, path)
+        texts = {name: fields.text(name, max_length=1 << 20, empty=True) for name in _TEXTS}
+        entry = cls(
+            sequence=fields.integer("sequence"),
+            time=fields.integer("time"),
+            previous_hash=fields.hex("previous_hash", 32).hex(),
+            hash=fields.hex("hash", 32).hex(),
+            **texts,
+        )
+        fields.end()
+        return entry
+
+
+_TEXTS = ("organisation_id", "actor", "act", "subject", "detail")
+
+
+class BrokenChain(Exception):
+    """The error raised when the audit log has been altered. `sequence` is the first bad row."""
+
+    def __init__(self, sequence: int, message: str) -> None:
+        super().__init__(f"row {sequence}: {message}")
+        self.sequence = sequence
+
+
+def content_digest(entry: Entry) -> bytes:
+    """Return the 32-byte digest of a row's content, which is all that nodes see of the row.
+
+    Raises CanonicalError.
+    """
+    content = {name: getattr(entry, name) for name in ("sequence", "time", *_TEXTS)}
+    return tagged_hash(_CONTENT_TAG, canonical_bytes(content))
+
+
+def entry_hash(entry: Entry) -> str:
+    """Compute a row's hash (hex) from its content and the previous row's hash. Raises CanonicalError."""
+    return link_hash(bytes.fromhex(entry.previous_hash), content_digest(entry)).hex()
+
+
+def walk(
+    entries: Iterable[Entry], checkpoints: Iterable[Checkpoint] = (), *, start: tuple[int, str] = (0, GENESIS)
+) -> tuple[int, str]:
+    """Verify all rows after `start` and all checkpoints. Return the sequence and hash of the last row.
+
+    `entries` are in stored order and `checkpoints` are sorted by sequence. `start` is the sequence and hash
+    (hex) of a row that is known to be good. Only one entry and one checkpoint are in memory at a time. Raises
+    BrokenChain.
+    """
+    expected_sequence, previous_hash = start[0] + 1, start[1]
+    remaining: Iterator[Checkpoint] = iter(checkpoints)
+    checkpoint = next(remaining, None)
+    for entry in entries:
+        _check(entry, expected_sequence, previous_hash)
+        while checkpoint is not None and checkpoint.sequence == entry.sequence:
+            if checkpoint.row_hash.hex() != entry.hash:
+                raise BrokenChain(
+                    entry.sequence, "a signed checkpoint has another hash: the log was rewritten up to here"
+                )
+            checkpoint = next(remaining, None)
+        expected_sequence, previous_hash = expected_sequence + 1, entry.hash
+    if checkpoint is not None:
+        raise BrokenChain(
+            expected_sequence,
+            f"missing: the log was cut off here, a signed checkpoint covers row {checkpoint.sequence}",
+        )
+    return expected_sequence - 1, previous_hash
+
+
+def _check(entry: Entry, expected_sequence: int, previous_hash: str) -> None:
+    """Raise BrokenChain unless the entry has the expected sequence, previous hash and own hash."""
+    if entry.sequence > expected_sequence:
+        raise BrokenChain(expected_sequence, "missing: it was removed")
+    if entry.sequence < expected_sequence:
+        raise BrokenChain(entry.sequence, "stands twice, or behind a later one: it was inserted or moved")
+    if entry.previous_hash != previous_hash:
+        raise BrokenChain(entry.sequence, "does not follow the row before it: one of the two was replaced")
+    try:
+        computed_hash = entry_hash(entry)
+    except ValueError as error:
+        raise BrokenChain(entry.sequence, f"has no hash: {error}") from None
+    if entry.hash != computed_hash:
+        raise BrokenChain(entry.sequence, "its content was changed")

@@ -1,0 +1,35 @@
+"""Prometheus metrics of the audit log."""
+
+from collections.abc import Iterator
+
+from prometheus_client.core import GaugeMetricFamily, Metric
+
+from quorate.audit.models import AuditCheckpoint, CheckpointWitness
+from quorate.audit.selectors import head
+from wire.audit_checkpoint import SEEN
+
+
+def collect() -> Iterator[Metric]:
+    """Yield metrics for the log's length, its latest checkpoint and countersignature, and nodes' alarms."""
+    newest = AuditCheckpoint.objects.order_by("-sequence").first()
+    witnesses = CheckpointWitness.objects.all()
+    countersigned = (
+        witnesses.filter(verdict=SEEN).order_by("-sequence").values_list("sequence", flat=True).first()
+    )
+    yield GaugeMetricFamily("quorate_audit_rows", "Rows of the audit log.", head()[0])
+    yield GaugeMetricFamily(
+        "quorate_audit_checkpoint_rows", "Rows up to the newest checkpoint.", newest.sequence if newest else 0
+    )
+    if newest is not None:
+        yield GaugeMetricFamily(
+            "quorate_audit_checkpoint_timestamp_seconds",
+            "When the newest checkpoint was signed.",
+            newest.made_at.timestamp(),
+        )
+    yield GaugeMetricFamily(
+        "quorate_audit_countersigned_rows",
+        "Rows up to the newest checkpoint that a node signed.",
+        countersigned or 0,
+    )
+    alarms = witnesses.exclude(verdict=SEEN).count()
+    yield GaugeMetricFamily("quorate_audit_alarms", "Nodes' alarms about the log.", alarms)

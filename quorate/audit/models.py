@@ -1,0 +1,64 @@
+"""Models of the audit log, a hash chain of all security-relevant events on the coordinator."""
+
+from typing import ClassVar
+
+from django.db import models
+from django.utils import timezone
+
+
+class AuditRow(models.Model):
+    """One audit event. `act` is the type of the event.
+
+    `hash` covers the row and `previous_hash`, so any edit, insertion or deletion breaks the chain. Only
+    `quorate.audit.services.record` writes rows, in the same transaction as the audited action. If the row
+    cannot be written, the action fails.
+    """
+
+    sequence = models.PositiveBigIntegerField(primary_key=True)
+    time = models.BigIntegerField()  # Unix milliseconds.
+    organisation_id = models.CharField(max_length=36, blank=True, db_index=True)
+    actor = models.CharField(max_length=120)
+    act = models.CharField(max_length=64)
+    subject = models.CharField(max_length=120)
+    detail = models.TextField()  # Canonical JSON without secrets.
+    previous_hash = models.CharField(max_length=64)
+    hash = models.CharField(max_length=64, unique=True)
+
+    class Meta:
+        indexes: ClassVar = [models.Index(fields=["subject", "sequence"], name="audit_by_subject")]
+
+    def __str__(self) -> str:
+        return f"{self.sequence} {self.act}"
+
+
+class AuditCheckpoint(models.Model):
+    """The coordinator's signature over the log up to row `sequence`, in the format of
+    `wire.audit_checkpoint`.
+    """
+
+    sequence = models.PositiveBigIntegerField(primary_key=True)
+    signed = models.JSONField()
+    made_at = models.DateTimeField(default=timezone.now)
+
+    def __str__(self) -> str:
+        return str(self.sequence)
+
+
+class CheckpointWitness(models.Model):
+    """A node's signed statement about the checkpoint at row `sequence`: a countersignature or an alarm."""
+
+    sequence = models.PositiveBigIntegerField()
+    node_id = models.CharField(max_length=64)
+    verdict = models.CharField(max_length=16)
+    signed = models.JSONField()
+    received_at = models.DateTimeField(default=timezone.now)
+
+    class Meta:
+        verbose_name_plural = "checkpoint witnesses"
+        constraints: ClassVar = [
+            models.UniqueConstraint(fields=["node_id", "sequence", "verdict"], name="one_word_per_checkpoint")
+        ]
+        indexes: ClassVar = [models.Index(fields=["sequence"], name="witness_by_sequence")]
+
+    def __str__(self) -> str:
+        return f"{self.verdict} of {self.sequence} by {self.node_id}"

@@ -1,0 +1,162 @@
+"""Services that append to the audit log, sign checkpoints and store the nodes' countersignatures."""
+
+import time
+from collections.abc import Mapping
+from datetime import timedelta
+from itertools import islice
+from typing import Any
+
+from django.conf import settings
+from django.db import connection, transaction
+from django.db.models import OuterRef, Subquery
+from django.utils import timezone
+from nacl.signing import SigningKey
+
+from quorate.audit.hash_chain import GENESIS, Entry, entry_hash, walk
+from quorate.audit.models import AuditCheckpoint, AuditRow, CheckpointWitness
+from quorate.audit.selectors import entries, entry_of, head, newest_checkpoint, verify
+from quorate.db import CompiledQuery, RawSql, WriteQueue, WriteSteps, insert_sql
+from wire.audit_checkpoint import MAX_LINKS, SEEN, Checkpoint, Witness
+from wire.canonical_json import canonical_bytes
+
+__all__ = [
+    "checkpoint",
+    "forget_old_words",
+    "head",
+    "probe",
+    "record",
+    "row_hash",
+    "signing_key",
+    "verify",
+    "witnessed",
+]
+
+_MAX_NAME = 120
+# The id of the advisory lock: "audit" in ASCII. Any number that nothing else locks would do.
+_CHAIN_LOCK = int.from_bytes(b"audit")
+_WORDS_KEPT = timedelta(days=1)
+MAX_ALARMS = 100
+_HEAD = CompiledQuery(lambda: AuditRow.objects.order_by("-sequence").values_list("sequence", "hash")[:1])
+
+
+def record(
+    *, actor: str, act: str, subject: str, detail: Mapping[str, Any], organisation_id: str = ""
+) -> None:
+    """Append an event to the audit log in the caller's transaction, so that the action fails if this fails.
+
+    Call this last, or inside a block that batches writes, because all other writers of the log wait from here
+    until the commit. `act` is the type of the event. `detail` must be JSON without secrets.
+    """
+    row = AuditRow(
+        time=time.time_ns() // 1_000_000,
+        organisation_id=organisation_id,
+        actor=actor[:_MAX_NAME],
+        act=act,
+        subject=subject[:_MAX_NAME],
+        detail=canonical_bytes(detail).decode(),
+    )
+    _ROWS.add(row)
+
+
+def _append(rows: list[AuditRow]) -> WriteSteps:
+    """Lock the chain, give each row its sequence number and hashes, and insert the rows."""
+    # SQLite needs no lock, because it allows only one writer at a time.
+    queue = [RawSql("SELECT pg_advisory_xact_lock(%s)", [_CHAIN_LOCK])]
+    *_, head = yield [*(queue if connection.vendor == "postgresql" else ()), _HEAD.bind()]
+    sequence, previous_hash = next(iter(head), (0, GENESIS))
+    for row in rows:
+        sequence += 1
+        row.sequence, row.previous_hash = sequence, previous_hash
+        row.hash = previous_hash = row_hash(row)
+    yield [insert_sql(rows)]
+
+
+# Audit rows are written last. A transaction that waits for the chain may hold row locks that other
+# transactions need before they can append.
+_ROWS = WriteQueue(_append, order=3, atomic=True)
+
+
+def probe() -> None:
+    """Check that the audit log is writable by inserting a row and rolling back. Raises DatabaseError.
+
+    The row has sequence 0, which is outside the chain, so the probe blocks no other writer.
+    """
+    probe_entry = Entry(0, 0, "", "system:probe", "probe", "", "{}", GENESIS, "")
+    with transaction.atomic():
+        AuditRow(**(vars(probe_entry) | {"hash": entry_hash(probe_entry)})).save(force_insert=True)
+        transaction.set_rollback(True)
+
+
+def checkpoint() -> Checkpoint | None:
+    """Sign checkpoints for all new rows, and return the latest checkpoint, or None if the log is empty.
+
+    The last row and at least one row in every MAX_LINKS are signed with the response signing key. Raises
+    BrokenChain instead of signing rows that do not follow from the previous checkpoint.
+    """
+    newest = newest_checkpoint()
+    position = (newest.sequence, newest.row_hash.hex()) if newest else (0, GENESIS)
+    more_rows = True
+    while more_rows and (rows := list(islice(entries(after=position[0]), MAX_LINKS))):
+        position = walk(rows, start=position)
+        newest = _sign(*position)
+        more_rows = len(rows) == MAX_LINKS
+    return newest
+
+
+def witnessed(witness: Witness) -> bool:
+    """Store a node's countersignature or alarm. The caller must have verified its signature.
+
+    An alarm also gets its own audit row. A node may be lying, so at most MAX_ALARMS alarms are stored per
+    node. Return False for a duplicate and for an alarm over this limit.
+    """
+    alarms = CheckpointWitness.objects.filter(node_id=witness.node_id).exclude(verdict=SEEN)
+    if witness.verdict != SEEN and alarms.count() >= MAX_ALARMS:
+        return False
+    with transaction.atomic():
+        _, created = CheckpointWitness.objects.get_or_create(
+            node_id=witness.node_id,
+            sequence=witness.checkpoint.sequence,
+            verdict=witness.verdict,
+            defaults={"signed": witness.to_json()},
+        )
+        if created and witness.verdict != SEEN:
+            earlier = witness.earlier.sequence if witness.earlier else 0
+            record(
+                actor=f"node:{witness.node_id}",
+                act="audit.alarm",
+                subject=f"checkpoint:{witness.checkpoint.sequence}",
+                detail={"verdict": witness.verdict, "earlier": earlier},
+            )
+    return created
+
+
+def forget_old_words() -> None:
+    """Delete countersignatures older than a day, except each node's latest, which covers the earlier ones."""
+    countersignatures = CheckpointWitness.objects.filter(verdict=SEEN)
+    newest = countersignatures.filter(node_id=OuterRef("node_id")).order_by("-sequence").values("pk")[:1]
+    old = countersignatures.filter(received_at__lt=timezone.now() - _WORDS_KEPT)
+    old.exclude(pk=Subquery(newest)).delete()
+
+
+def signing_key() -> SigningKey:
+    """Return the coordinator's response signing key, which also signs checkpoints under a separate tag."""
+    return SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
+
+
+def _sign(sequence: int, row_hash: str) -> Checkpoint:
+    """Sign and store the checkpoint for one row, and return the stored checkpoint."""
+    key = signing_key()
+    signed = Checkpoint(
+        sequence=sequence,
+        row_hash=bytes.fromhex(row_hash),
+        time=time.time_ns() // 1_000_000,
+        key=bytes(key.verify_key),
+    ).signed_by(lambda message: key.sign(message).signature)
+    # If two processes sign the same row concurrently, the first checkpoint wins.
+    row, _ = AuditCheckpoint.objects.get_or_create(sequence=sequence, defaults={"signed": signed.to_json()})
+    return Checkpoint.from_json(row.signed)
+
+
+def row_hash(row: AuditRow) -> str:
+    """Compute the hash (hex) of a row, which includes the previous row's hash."""
+    return entry_hash(entry_of(row))

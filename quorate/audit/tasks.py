@@ -1,0 +1,17 @@
+"""Celery tasks of the audit log."""
+
+from celery import shared_task
+
+from quorate.audit import services
+
+
+@shared_task(name="audit.tasks.checkpoint")
+def checkpoint() -> None:
+    """Sign a checkpoint over the rows that were written since the last one."""
+    services.checkpoint()
+
+
+@shared_task(name="audit.tasks.prune")
+def prune() -> None:
+    """Delete old countersignatures that newer ones have superseded."""
+    services.forget_old_words()

@@ -1,0 +1,98 @@
+"""The coordinator's Django admin site, which adds the dashboard's pages to the standard model tables."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from django.contrib.admin import AdminSite
+from django.contrib.auth import REDIRECT_FIELD_NAME
+from django.contrib.auth.views import redirect_to_login
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import URLPattern, URLResolver, path, reverse
+from django.utils.functional import SimpleLazyObject
+
+import vaults.api.converters  # noqa: F401 - registers <id:...>
+from quorate.dashboard import account_urls
+from quorate.dashboard.permissions import viewer_of
+
+# Django admin views that no page needs. `view_on_site` would also bypass the tables' access rules.
+_UNUSED = ("autocomplete", "view_on_site")
+
+
+class QuorateAdminSite(AdminSite):
+    """The admin site, open to all members of organisations.
+
+    Access to the model tables is restricted separately, by `quorate.audit.read_only_admin`.
+    """
+
+    site_header = "Quorate"
+    site_title = "Quorate"
+    index_title = "Overview"
+    index_template = "dashboard/index.html"
+    site_url = None
+    enable_nav_sidebar = False
+
+    def has_permission(self, request: HttpRequest) -> bool:
+        return viewer_of(request) is not None
+
+    def get_urls(self) -> list[Any]:
+        # Imported late, because models cannot be imported until all apps are loaded.
+        from quorate.dashboard import downloads, views
+
+        def page(view: Callable[..., Any]) -> Callable[..., HttpResponse]:
+            return self.admin_view(views.page(self, view))
+
+        dashboard_urls: list[URLPattern | URLResolver] = [
+            path("inbox/", page(views.inbox), name="inbox"),
+            path("requests/", page(views.request_list), name="requests"),
+            path("request/<id:request_id>/", page(views.request_page), name="request"),
+            path("request/<id:request_id>/live/", page(views.request_live), name="request_live"),
+            path("request/<id:request_id>/ceremony/", page(views.ceremony), name="ceremony"),
+            path("request/<id:request_id>/ceremony/live/", page(views.ceremony_live), name="ceremony_live"),
+            path("request/<id:request_id>/intent.json", page(downloads.intent), name="request_intent"),
+            path("request/<id:request_id>/audit.json", page(downloads.audit), name="request_audit"),
+            path(
+                "request/<id:request_id>/signed-<int:number>.<str:form>",
+                page(downloads.signed),
+                name="request_signed",
+            ),
+            path("vault/", page(views.vaults), name="vaults"),
+            path("vault/<id:vault_id>/", page(views.vault), name="vault"),
+            path("vault/<id:vault_id>/group/<id:group_id>/", page(views.group), name="group"),
+            path("vault/<id:vault_id>/addresses.json", page(downloads.addresses), name="vault_addresses"),
+            path("nodes/", page(views.nodes), name="nodes"),
+            path("states/", page(views.states), name="states"),
+        ]
+        django_urls = [
+            pattern for pattern in super().get_urls() if getattr(pattern, "name", "") not in _UNUSED
+        ]
+        return [*dashboard_urls, *django_urls]
+
+    def get_app_list(self, request: HttpRequest, app_label: str | None = None) -> Any:
+        """Return the app list lazily. Django requests it on every page for a sidebar that we disable."""
+        return SimpleLazyObject(partial(super().get_app_list, request, app_label))
+
+    def each_context(self, request: HttpRequest) -> dict[str, Any]:
+        return {**super().each_context(request), "account_url": account_urls.HOME}
+
+    def login(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        if request.user.is_authenticated and not self.has_permission(request):
+            raise PermissionDenied  # Another login would only lead back here.
+        next_url = request.GET.get(REDIRECT_FIELD_NAME, reverse("admin:index"))
+        return redirect_to_login(next_url, account_urls.LOGIN)
+
+    def logout(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
+        return HttpResponseRedirect(account_urls.LOGOUT, preserve_request=True)
+
+    def password_change(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
+        # Django's own view has no attempt limit, requires no recent login and writes no audit row.
+        return HttpResponseRedirect(account_urls.PASSWORD)
+
+    def password_change_done(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
+        return HttpResponseRedirect(account_urls.PASSWORD)
+
+    def index(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
+        from quorate.dashboard import views
+
+        return super().index(request, {**views.overview(request), **(extra_context or {})})

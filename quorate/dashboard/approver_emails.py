@@ -1,0 +1,146 @@
+"""E-mails to approvers: a notification when a request needs their vote, and a reminder before it expires.
+
+A periodic sweep over the open requests queues the e-mails as `Letter` rows, and workers send these rows. A
+dead worker therefore loses nothing, and a mail server outage only causes a delay. An e-mail describes the
+request and links to its page. Opening a page never approves anything.
+"""
+
+import logging
+import secrets
+from datetime import timedelta
+
+from django.conf import settings
+from django.core.mail import EmailMessage
+from django.db.models import Exists, F, OuterRef, QuerySet
+from django.utils import timezone
+
+from quorate.dashboard.labels import title
+from quorate.dashboard.models import Letter, LetterKind
+from quorate.dashboard.selectors import open_votes
+from quorate.dashboard.summaries import sentence_of
+from quorate.runtime.leases import Lease, free
+from quorate.webhooks import smtp_errors
+from tss.models import State, Voter
+from tss.representation import request_url
+from wire.canonical_json import CanonicalError
+from wire.fields import WireError
+
+logger = logging.getLogger(__name__)
+
+_BATCH = 200
+_LEASE_S = 120
+_FIRST_PAUSE_S, _LONGEST_PAUSE_S = 30, 3600
+
+
+def write_due() -> int:
+    """Queue the notifications and reminders that are due, and return their number.
+
+    Concurrent sweeps create no duplicates.
+    """
+    now = timezone.now()
+    reminder_window = timedelta(seconds=settings.QUORATE["REMIND_BEFORE_S"])
+    unnotified = _unwritten(LetterKind.WAITING)
+    notified = Letter.objects.filter(
+        request=OuterRef("request"),
+        member=OuterRef("node__owner"),
+        kind=LetterKind.WAITING,
+        # An approver who was notified only a short time ago needs no reminder.
+        sent_at__lt=now - reminder_window / 4,
+    )
+    expiring = (
+        _unwritten(LetterKind.REMINDER)
+        .filter(request__expires_at__lt=now + reminder_window)
+        .filter(Exists(notified))
+    )
+    return _write(LetterKind.WAITING, unnotified) + _write(LetterKind.REMINDER, expiring)
+
+
+def _unwritten(kind: LetterKind) -> "QuerySet[Voter]":
+    """Return the open votes whose owner has an e-mail address but no e-mail of this kind yet."""
+    existing = Letter.objects.filter(request=OuterRef("request"), member=OuterRef("node__owner"), kind=kind)
+    rows = open_votes().filter(request__state=State.AWAITING_APPROVAL, request__expires_at__gt=timezone.now())
+    return rows.filter(node__owner__user__is_active=True, node__owner__user__email__gt="").exclude(
+        Exists(existing)
+    )
+
+
+def _write(kind: LetterKind, voters: "QuerySet[Voter]") -> int:
+    # Queue one e-mail per member and request, even if the member owns several of the voting nodes.
+    owners = set(voters.values_list("request", "node__owner")[:_BATCH])
+    emails = [
+        Letter(request_id=request, member_id=member, kind=kind, message_id=f"{secrets.token_hex(16)}@quorate")
+        for request, member in sorted(owners, key=str)
+    ]
+    return len(Letter.objects.bulk_create(emails, ignore_conflicts=True))
+
+
+def due() -> list[int]:
+    """Return the ids of the e-mails that should be sent now, oldest first."""
+    rows = Letter.objects.filter(free(), sent_at=None, due_at__lte=timezone.now()).order_by("due_at")
+    return list(rows.values_list("pk", flat=True)[:_BATCH])
+
+
+def send(email_id: int) -> bool:
+    """Send one queued e-mail, and return whether it was sent.
+
+    Nothing is sent if another worker holds the lease or the recipient's vote is no longer needed. If a worker
+    dies while sending, the e-mail is sent again with the same Message-ID after the lease expires.
+    """
+    lease = _claim(email_id)
+    if lease is None:
+        return False
+    email, mine = lease.row, lease.mine()
+    if not _still_open(email):
+        # If the vote opens again, the sweep queues a new e-mail.
+        mine.delete()
+        return False
+    try:
+        _message(email).send()
+    except OSError as error:  # The errors of smtplib are also OSErrors.
+        delay = min(_LONGEST_PAUSE_S, _FIRST_PAUSE_S * 2 ** (email.attempts - 1))
+        mine.update(leased_until=None, due_at=timezone.now() + timedelta(seconds=delay))
+        logger.warning(
+            "letter %s was not sent, next try in %s s: %s", email.pk, delay, smtp_errors.trouble(error)
+        )
+        return False
+    mine.update(sent_at=timezone.now(), leased_until=None)
+    return True
+
+
+def _claim(email_id: int) -> Lease[Letter] | None:
+    rows = Letter.objects.filter(pk=email_id, sent_at=None, due_at__lte=timezone.now())
+    return Lease.claim(rows, seconds=_LEASE_S, attempts=F("attempts") + 1)
+
+
+def _still_open(email: Letter) -> bool:
+    """Return whether the request is still waiting for the vote of the e-mail's recipient."""
+    if email.request.state != State.AWAITING_APPROVAL or email.request.expires_at <= timezone.now():
+        return False
+    return open_votes().filter(request=email.request, node__owner=email.member).exists()
+
+
+def _message(email: Letter) -> EmailMessage:
+    """Build the subject and body of an e-mail."""
+    request = email.request
+    try:
+        sentence = sentence_of(request)
+    except (CanonicalError, WireError):
+        sentence = "Its stored documents are damaged: do not approve it."
+    expiry = request.expires_at.strftime("%Y-%m-%d %H:%M UTC")
+    subject_suffix = "ends soon" if email.kind == LetterKind.REMINDER else "waits for your vote"
+    # Include no user-supplied text, because a mail client lacks the dashboard's protections against deceptive
+    # text.
+    body = (
+        f"{sentence}\n\n"
+        f"Request {request.id}, until {expiry}.\n"
+        f"Digest {request.digest}\n\n"
+        f"{request_url(request)}\n\n"
+        "The link only opens the page. Compare the digest with the one that your own node shows before you\n"
+        "approve: this letter and that page could lie, your node checks for itself.\n"
+    )
+    return EmailMessage(
+        subject=f"{title(request)}: {subject_suffix}",
+        body=body,
+        to=[email.member.user.email],
+        headers={"Message-ID": f"<{email.message_id}>", "Auto-Submitted": "auto-generated"},
+    )

@@ -1,0 +1,84 @@
+"""File downloads: request documents, audit rows and addresses to verify, and signed payments to broadcast."""
+
+import json
+from base64 import b64decode
+from collections.abc import Mapping
+from typing import Any
+
+from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
+
+from quorate.dashboard import selectors
+from quorate.dashboard.deposit_addresses import choices_of, chosen_in
+from quorate.dashboard.permissions import Viewer
+from quorate.dashboard.sign_details import FILES
+from quorate.dashboard.views import found_request, found_vault
+from tss.ceremonies import signatures
+from tss.reports import verification_documents
+from vaults import representation
+
+
+def intent(request: HttpRequest, viewer: Viewer, request_id: str) -> HttpResponse:
+    """Return the input file for the standalone verifier, in the same form as the API returns it.
+
+    This is the request's receipt if the request has produced signatures, and its intent otherwise.
+    """
+    row = found_request(viewer, request_id)
+    if verification_documents.has_signed(row):
+        return _file(verification_documents.receipt(row), f"{row.id}.receipt.json")
+    return _file(verification_documents.intent(row), f"{row.id}.request.json")
+
+
+def audit(request: HttpRequest, viewer: Viewer, request_id: str) -> HttpResponse:
+    """Return the request's audit log rows as a JSON file, each with its position in the hash chain."""
+    row = found_request(viewer, request_id)
+    rows = [
+        {
+            "sequence": entry.sequence,
+            "time": entry.time,
+            "organisation_id": entry.organisation_id,
+            "actor": entry.actor,
+            "act": entry.act,
+            "subject": entry.subject,
+            "detail": json.loads(entry.detail),
+            "previous_hash": entry.previous_hash,
+            "hash": entry.hash,
+        }
+        for entry in selectors.audit_rows(row)
+    ]
+    return _file({"tss_request_id": row.id, "rows": rows}, f"{row.id}.audit.json")
+
+
+def signed(request: HttpRequest, viewer: Viewer, request_id: str, number: int, form: str) -> HttpResponse:
+    """Return a signed Bitcoin payment as a file for the wallet that built it.
+
+    `number` is the payment's position in the request, starting at 1. `form` is the file extension, which
+    selects the PSBT or the transaction as text.
+    """
+    row = found_request(viewer, request_id)
+    payment = dict(enumerate(signatures.signed(row, signatures.represent(row)), 1)).get(number, {})
+    names = {file: name for name, file in FILES.items()}
+    if "psbt" not in payment or names.get(form) not in payment:
+        raise Http404("file")
+    value = payment[names[form]]
+    content = b64decode(value) if form == FILES["psbt"] else value
+    return _named(HttpResponse(content, content_type="application/octet-stream"), f"{row.id}-{number}.{form}")
+
+
+def addresses(request: HttpRequest, viewer: Viewer, vault_id: str) -> HttpResponse:
+    """Return the addresses on the vault's page as a file, with the signatures that let payers verify them."""
+    row = found_vault(viewer, vault_id)
+    address_query = chosen_in(request.GET, choices_of(row))
+    listing = representation.addresses(row, address_query)
+    return _file(
+        {**listing, "attested": verification_documents.attestation(row)},
+        f"{address_query.chain}.addresses.json",
+    )
+
+
+def _file(content: Mapping[str, Any], name: str) -> HttpResponse:
+    return _named(JsonResponse(content, json_dumps_params={"indent": 1, "ensure_ascii": True}), name)
+
+
+def _named(response: HttpResponse, name: str) -> HttpResponse:
+    response.headers["Content-Disposition"] = f'attachment; filename="{name}"'
+    return response

@@ -1,0 +1,128 @@
+"""The form for a vault's address book and spending tiers, which are edited as lines of text."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+
+from chains import evm_networks
+from quorate.dashboard.forms.base import page
+from quorate.dashboard.forms.policy import change
+from quorate.dashboard.forms.request_actions import Note
+from quorate.dashboard.forms.vaults import vault_desk
+from vaults import policies
+from wire.vault_policy import VaultPolicy
+
+_LINES = forms.Textarea(attrs={"rows": 6, "spellcheck": "false"})
+
+
+class Lines(forms.CharField):
+    """A text area with one record per line and `parts` comma-separated values each. Errors name the line."""
+
+    def __init__(self, parts: int, **options: Any) -> None:
+        super().__init__(required=False, widget=_LINES, max_length=20_000, **options)
+        self._parts = parts
+
+    def clean(self, value: Any) -> Any:
+        rows = [
+            [part.strip() for part in line.split(",")]
+            for line in super().clean(value).splitlines()
+            if line.strip()
+        ]
+        for number, row in enumerate(rows, start=1):
+            if len(row) != self._parts:
+                raise forms.ValidationError(
+                    f"Line {number} needs {self._parts} parts, with commas between them."
+                )
+        return rows
+
+
+class Book(Note):
+    """The form for the recipients (`payees`), the tokens and the approvals required above given amounts."""
+
+    payees = Lines(
+        3,
+        label="Who is paid",
+        help_text="Name, chain, address: payroll, Ethereum, 0x5290...9EE7. Approvers read the name then.",
+    )
+    tokens = Lines(
+        4, label="Tokens", help_text="Symbol, chain, contract, decimals: USDC, Ethereum, 0xA0b8...eB48, 6"
+    )
+    spending = Lines(
+        3,
+        label="More approvals for more money",
+        help_text="Amount, symbol, approvals: 20000, USDC, 3. Lines with as many approvals belong "
+        "together, and one of them has to name a coin that pays fees, as ETH.",
+    )
+    field_order: tuple[str, ...] = ("payees", "tokens", "spending", "description")
+
+    def __init__(self, data: Any, policy: VaultPolicy) -> None:
+        book = policy.to_json().get("book", {})
+        limits = policy.to_json().get("spending", [])
+        super().__init__(
+            data,
+            initial={
+                "payees": _text(
+                    (entry["name"], evm_networks.spoken(entry["chain"]), entry["address"])
+                    for entry in book.get("payees", ())
+                ),
+                "tokens": _text(
+                    (
+                        entry["symbol"],
+                        evm_networks.spoken(entry["chain"]),
+                        entry["contract"],
+                        entry["decimals"],
+                    )
+                    for entry in book.get("tokens", ())
+                ),
+                "spending": _text(
+                    (amount, symbol, entry["approvals"])
+                    for entry in limits
+                    for symbol, amount in entry["above"].items()
+                ),
+            },
+        )
+
+    @staticmethod
+    def changes(values: dict[str, Any]) -> dict[str, Any]:
+        """Convert the cleaned data to policy changes in the API's format."""
+        limits: dict[str, dict[str, str]] = {}
+        for amount, symbol, approvals in values["spending"]:
+            limits.setdefault(approvals, {})[symbol] = amount
+        return {
+            "book": {
+                "payees": [
+                    {"name": name, "chain": evm_networks.written(chain), "address": address}
+                    for name, chain, address in values["payees"]
+                ],
+                "tokens": [
+                    {
+                        "chain": evm_networks.written(chain),
+                        "contract": contract,
+                        "symbol": symbol,
+                        "decimals": _number(decimals),
+                    }
+                    for symbol, chain, contract, decimals in values["tokens"]
+                ],
+            },
+            "spending": [
+                {"above": above, "approvals": _number(approvals)} for approvals, above in limits.items()
+            ],
+        }
+
+
+def _text(rows: Iterable[Iterable[Any]]) -> str:
+    return "\n".join(", ".join(map(str, row)) for row in rows)
+
+
+def _number(text: str) -> int | str:
+    # Text that is not a number is passed on, so that the policy's validation rejects it by field name.
+    return int(text) if text.isdecimal() and len(text) < 5 else text
+
+
+@page
+def book(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = vault_desk(request, vault_id)
+    form = Book(ctx.posted, policies.current(vault))
+    return change(ctx, vault, form, form.changes, title=f"Address book of {vault.name}")

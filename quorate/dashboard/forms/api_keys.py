@@ -1,0 +1,109 @@
+"""Pages for listing, creating and revoking API keys."""
+
+from datetime import UTC, datetime, time
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from quorate.dashboard.forms.base import at_desk, check_recent, done, found, page, refuse
+from vaults import services
+from vaults.errors import ServiceError
+from vaults.models import ApiKey, Member
+from vaults.scopes import ALL_SCOPES, READ_SCOPES
+from vaults.text_validation import read_list
+
+
+@page
+def api_keys(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    ctx = at_desk(request, organisation_id)
+    keys = ApiKey.objects.filter(organisation=ctx.organisation).select_related("member")
+    return ctx.show("api_keys", title="API keys", keys=keys.order_by("revoked_at", "-created_at"))
+
+
+class NewKey(forms.Form):
+    """The form for a new API key.
+
+    `member` is "" for a service account, whose requests do not exclude any member's vote (R14).
+    """
+
+    name = forms.CharField(label="Name", max_length=30, help_text="What uses it.")
+    member = forms.ChoiceField(
+        label="Whose it is",
+        required=False,
+        help_text="A person's key may do what their role allows, and their own approval of its requests "
+        "does not count.",
+    )
+    scopes = forms.ChoiceField(
+        label="What it may do",
+        choices=(("read", "read only"), ("all", "everything that its owner's role allows")),
+        widget=forms.RadioSelect,
+        initial="read",
+    )
+    public_key = forms.CharField(
+        label="Public key",
+        required=False,
+        max_length=80,
+        help_text="Where the program makes its own pair, the better way: 64 or 66 hex digits. Without one "
+        "a pair is made here, and its secret shown once.",
+    )
+    valid_ips = forms.CharField(
+        label="Addresses that may use it",
+        required=False,
+        help_text="IP addresses and ranges, with commas between them. Empty: any.",
+    )
+    expires_at = forms.DateField(
+        label="Valid until", required=False, widget=forms.DateInput(attrs={"type": "date"})
+    )
+
+
+@page
+def new_key(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Register the API client's public key, or generate a key pair and show its secret once."""
+    ctx = at_desk(request, organisation_id)
+    members = {str(member.pk): member for member in Member.objects.filter(organisation=ctx.organisation)}
+    form = NewKey(ctx.posted)
+    field: Any = form.fields["member"]
+    field.choices = [("", "nobody's: a program"), *((key, member.name) for key, member in members.items())]
+    if form.is_valid() and check_recent(request, form):
+        values = form.cleaned_data
+        arguments: dict[str, Any] = {
+            "actor": ctx.actor,
+            "organisation": ctx.organisation,
+            "name": values["name"],
+            "scopes": ALL_SCOPES if values["scopes"] == "all" else READ_SCOPES,
+            "member": members.get(values["member"]),
+            "valid_ips": read_list(values["valid_ips"]),
+            "expires_at": values["expires_at"] and datetime.combine(values["expires_at"], time.max, UTC),
+        }
+        try:
+            if values["public_key"]:
+                services.register_api_key(public_key=values["public_key"], **arguments)
+                return done(reverse("desk:api_keys", args=[organisation_id]))
+            generated = services.generate_api_key(**arguments)
+            return ctx.show("api_key_secret", title=f"The secret of {generated.api_key.name}", made=generated)
+        except ServiceError as error:
+            refuse(form, error)
+    return ctx.ask(
+        form,
+        title="New API key",
+        button="Make the key",
+        back=reverse("desk:api_keys", args=[organisation_id]),
+        needs_recent=True,
+    )
+
+
+@page
+def revoke_key(request: HttpRequest, key_id: str) -> HttpResponse:
+    api_key = found(ApiKey.objects.all(), key_id)
+    ctx = at_desk(request, api_key.organisation_id)
+    form, back = forms.Form(ctx.posted), reverse("desk:api_keys", args=[api_key.organisation_id])
+    if form.is_valid():
+        try:
+            services.revoke_api_key(actor=ctx.actor, api_key=api_key)
+            return done(back)
+        except ServiceError as error:
+            refuse(form, error)
+    lead = "Whatever uses it is shut out from now on. Nothing brings it back."
+    return ctx.ask(form, title=f"Revoke {api_key.name}", lead=lead, button="Revoke it", back=back)

@@ -1,0 +1,120 @@
+"""Pages for browsing, searching, exporting and verifying an organisation's audit log."""
+
+import json
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from typing import Any
+
+from django import forms
+from django.db.models import QuerySet
+from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
+from django.utils import timezone
+
+from quorate.audit import display_names, selectors, services
+from quorate.audit.hash_chain import BrokenChain
+from quorate.audit.models import AuditRow
+from quorate.dashboard.forms.base import Desk, at_desk, page
+from quorate.dashboard.forms.csv_export import sheet
+
+_PAGE = 100
+_REQUEST = "tss_request:"
+# Verifying more rows would take too long for a page. The operator can run `audit verify` instead.
+_MAX_CHECKED = 200_000
+
+
+@page
+def log(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Show a page of the newest rows, or of those before the sequence `before`. A POST verifies the log."""
+    ctx = at_desk(request, organisation_id, "api_key.read")
+    rows = _found(ctx, request)
+    before = request.GET.get("before", "")
+    if before.isdecimal() and len(before) < 19:
+        rows = rows.filter(sequence__lt=int(before))
+    page_rows = list(rows.order_by("-sequence")[: _PAGE + 1])
+    form = forms.Form(ctx.posted)
+    return ctx.show(
+        "audit_log",
+        title="Audit log",
+        lines=[_line(row, _names(page_rows)) for row in page_rows[:_PAGE]],
+        next=page_rows[_PAGE - 1].sequence if len(page_rows) > _PAGE else None,
+        text=request.GET.get("text", ""),
+        head=selectors.head()[0],
+        checkpoint=selectors.newest_checkpoint(),
+        form=form,
+        verdict=_verify() if form.is_valid() else "",
+    )
+
+
+@page
+def export(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Export the organisation's rows that match the search, as CSV or as JSON lines with their hashes."""
+    ctx = at_desk(request, organisation_id, "api_key.read")
+    rows, today = _found(ctx, request).order_by("sequence"), f"{timezone.now():%Y-%m-%d}"
+    if request.GET.get("as") == "json":
+        response = StreamingHttpResponse(
+            map(_as_json, rows.iterator(_PAGE)), content_type="application/jsonl"
+        )
+        response.headers["Content-Disposition"] = f'attachment; filename="audit-{today}.jsonl"'
+        return response  # type: ignore[return-value]
+    columns = ("number", "time", "who", "did", "to what", "details")
+    return sheet(f"audit-{today}", columns, _cells(rows))
+
+
+def _cells(rows: "QuerySet[AuditRow]") -> Iterator[tuple[Any, ...]]:
+    """Yield the CSV rows, looking up display names for one batch at a time."""
+    batch: list[AuditRow] = []
+    for row in rows.iterator(_PAGE):
+        batch.append(row)
+        if len(batch) == _PAGE:
+            yield from _said(batch)
+            batch = []
+    yield from _said(batch)
+
+
+def _said(batch: list[AuditRow]) -> Iterator[tuple[Any, ...]]:
+    names_by_label = _names(batch)
+    for row in batch:
+        line = _line(row, names_by_label)
+        yield row.sequence, line["time"], line["who"], row.act, line["what"], row.detail
+
+
+def _found(ctx: Desk, request: HttpRequest) -> "QuerySet[AuditRow]":
+    """Return the organisation's audit rows that match the `text` query parameter."""
+    rows = AuditRow.objects.filter(organisation_id=str(ctx.organisation.pk))
+    text = request.GET.get("text", "").strip()[:100].replace("\0", "")
+    return rows.filter(act__icontains=text) | rows.filter(subject__icontains=text) if text else rows
+
+
+def _names(rows: list[AuditRow]) -> dict[str, str]:
+    return display_names.of(label for row in rows for label in (row.actor, row.subject))
+
+
+def _line(row: AuditRow, names_by_label: dict[str, str]) -> dict[str, Any]:
+    return {
+        "row": row,
+        "act": row.act.replace("tss_request", "request").replace(".", ": ").replace("_", " "),
+        "request": row.subject.removeprefix(_REQUEST) if row.subject.startswith(_REQUEST) else "",
+        "time": datetime.fromtimestamp(row.time / 1000, tz=UTC),
+        "who": names_by_label.get(row.actor, row.actor),
+        "what": names_by_label.get(row.subject, row.subject),
+        "detail": json.loads(row.detail),
+    }
+
+
+def _as_json(row: AuditRow) -> str:
+    fields = {name: getattr(row, name) for name in ("sequence", "time", "actor", "act", "subject", "detail")}
+    return (
+        json.dumps({**fields, "previous_hash": row.previous_hash, "hash": row.hash}, ensure_ascii=False)
+        + "\n"
+    )
+
+
+def _verify() -> str:
+    """Verify the whole log of all organisations and its checkpoints, and return the result as text."""
+    if selectors.head()[0] > _MAX_CHECKED:
+        return "The log is too long to check while you wait: whoever runs the site has a command for it."
+    try:
+        sequence, digest = selectors.checked(keys={bytes(services.signing_key().verify_key)})
+    except BrokenChain as error:
+        return f"THE LOG IS BROKEN at {error}."
+    return f"All {sequence} rows are as they were written. The last one's hash is {digest}."

@@ -1,0 +1,143 @@
+"""Shared helpers of the form views: permission checks, rendering, and service errors shown as field errors.
+
+A GET shows a form and a POST performs the action. All views use the session, CSRF protection and the Content
+Security Policy.
+"""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import wraps
+from typing import Any, TypeVar
+from urllib.parse import urlencode
+
+from django import forms
+from django.contrib import admin
+from django.core.exceptions import PermissionDenied
+from django.db.models import Model, QuerySet
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+from django.views.decorators.http import require_http_methods
+
+from quorate.accounts import sessions
+from quorate.dashboard.account_urls import LOGIN
+from quorate.dashboard.labels import plain
+from quorate.dashboard.permissions import Viewer, viewer_of
+from vaults.actors import Actor
+from vaults.errors import ErrorCode, ServiceError
+from vaults.models import Member, Organisation, Role
+from vaults.scopes import role_allows
+from vaults.selectors import parse_id
+
+View = Callable[..., HttpResponse]
+M = TypeVar("M", bound=Model)
+
+
+@dataclass(frozen=True)
+class Desk:
+    """The context of a form view: the HTTP request, and the user's membership in one organisation."""
+
+    request: HttpRequest
+    viewer: Viewer
+    member: Member
+
+    @property
+    def organisation(self) -> Organisation:
+        return self.member.organisation
+
+    @property
+    def actor(self) -> Actor:
+        return Actor.of_member(self.member)
+
+    def may(self, scope: str) -> bool:
+        """Return whether the member's role allows the API scope."""
+        return role_allows(self.member.role, scope)
+
+    @property
+    def posted(self) -> Mapping[str, Any] | None:
+        """Return the data to bind a form to: the POST data, or None for a GET."""
+        return self.request.POST if self.request.method == "POST" else None
+
+    def show(self, template: str, *, status: int = 200, **context: Any) -> HttpResponse:
+        """Render one of the forms' templates with the admin site's context."""
+        site_context = admin.site.each_context(self.request)
+        return TemplateResponse(
+            self.request, f"desk/{template}.html", {**site_context, "desk": self, **context}, status=status
+        )
+
+    def ask(self, form: forms.Form, **context: Any) -> HttpResponse:
+        """Render the generic page for one form.
+
+        In `context`, `title` and `lead` introduce the form and `button` labels its submit button.
+        `needs_recent` marks a form that requires a recent login.
+        """
+        recent = not context.get("needs_recent") or sessions.is_recent(self.request)
+        login = f"{LOGIN}?{urlencode({'next': self.request.path})}"
+        status = 400 if form.errors else 200
+        return self.show("form", form=form, status=status, recent=recent, login_url=login, **context)
+
+
+def at_desk(request: HttpRequest, organisation_id: Any, scope: str = "") -> Desk:
+    """Check that the user is a member of the organisation with the given permission, and return the context.
+
+    `scope` is the scope of the equivalent API endpoint, or "" to allow only administrators. Raises Http404 if
+    the user cannot see the organisation, or PermissionDenied if their role is insufficient.
+    """
+    viewer = viewer_of(request)
+    members = Member.objects.select_related("organisation", "user")
+    member = members.filter(organisation=organisation_id, user=request.user.pk).first()
+    if viewer is None or (member is None and not viewer.everything):
+        raise Http404("organisation")
+    if member is None or not (role_allows(member.role, scope) if scope else member.role == Role.ADMIN):
+        raise PermissionDenied
+    return Desk(request, viewer, member)
+
+
+def found(rows: "QuerySet[M]", text: str) -> M:
+    """Return the row whose primary key is the UUID in `text`. Raises Http404."""
+    key = parse_id(text)
+    row = rows.filter(pk=key).first() if key else None
+    if row is None:
+        raise Http404("row")
+    return row
+
+
+def page(view: View) -> View:
+    """Decorate a form view: require a login, allow only GET and POST, disable caching, and map not-found to
+    404.
+    """
+
+    @wraps(view)
+    @require_http_methods(["GET", "POST"])
+    def show(request: HttpRequest, **ids: str) -> HttpResponse:
+        try:
+            return view(request, **ids)
+        except ServiceError as error:
+            if error.code == ErrorCode.NOT_FOUND:
+                raise Http404 from None
+            raise
+
+    return admin.site.admin_view(show)
+
+
+def done(url: str) -> HttpResponse:
+    """Redirect after a successful POST, so that reloading the page does not repeat the action."""
+    return HttpResponseRedirect(url)
+
+
+def refuse(form: forms.Form, error: ServiceError) -> None:
+    """Add a service's error to the form, on the field that caused it if the form has that field."""
+    names = (error.field, error.field.split("[")[0], error.field.rpartition(".")[2])
+    field = next((name for name in names if name in form.fields), None)
+    message = plain(error.message)
+    form.add_error(field, f"{message[:1].upper()}{message[1:]}.")
+
+
+def check_recent(request: HttpRequest, form: forms.Form) -> bool:
+    """Return whether the user logged in recently, and add an error to the form if not.
+
+    Actions that grant access, such as creating a key, require a recent login.
+    """
+    if sessions.is_recent(request):
+        return True
+    form.add_error(None, "This needs a login of the last ten minutes: log in once more.")
+    return False

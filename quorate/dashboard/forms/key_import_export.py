@@ -1,0 +1,118 @@
+"""Forms for importing and exporting a whole private key. The user pastes the output of a node's command."""
+
+from typing import Any
+
+from django import forms
+from django.conf import settings
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from quorate.dashboard.forms.base import page
+from quorate.dashboard.forms.holder_fields import Holders
+from quorate.dashboard.forms.request_actions import Note, ask
+from quorate.dashboard.forms.vaults import vault_desk
+from tss.api.key_import import KeyImportBody
+from tss.builders import Wish
+from tss.models import RequestType, TssRequest
+from tss.services import create_request
+from vaults import services
+from vaults.errors import invalid
+from vaults.models import GroupType
+from wire.canonical_json import CanonicalError, parse_json
+from wire.fields import WireError
+from wire.key_import_export import Recipient
+
+_MAX_BYTES = 16_384
+
+
+class Pasted(Note):
+    """The base form with a field for the output of a node's command."""
+
+    printed = forms.CharField(
+        label="What the node printed", max_length=_MAX_BYTES, widget=forms.Textarea(attrs={"rows": 6})
+    )
+    field_order: tuple[str, ...] = ("printed", "description")
+
+
+def _read(text: str, record_type: type[KeyImportBody] | type[Recipient], command: str) -> Any:
+    """Parse the pasted output of `command` as a `record_type`. Raises ServiceError 2006."""
+    try:
+        return record_type.from_json(parse_json(text.encode(), max_bytes=_MAX_BYTES), "printed")
+    except (CanonicalError, WireError):
+        raise invalid("printed", f"this is not what `{command}` prints: paste all of it") from None
+
+
+@page
+def export(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create an Export request for the recipient whose offer the user has pasted."""
+    ctx, vault = vault_desk(request, vault_id)
+    command = f"{settings.QUORATE['SIGNER_COMMAND']} export offer {vault.id}"
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        recipient = _read(values["printed"], Recipient, command)
+        return create_request(
+            Wish(
+                actor=ctx.actor,
+                vault=vault,
+                type=RequestType.EXPORT,
+                recipient=recipient,
+                description=values["description"],
+            )
+        )
+
+    return ask(
+        ctx,
+        Pasted(ctx.posted),
+        create,
+        title=f"Give the private key of {vault.name} out",
+        lead="Whoever gets it signs alone, for ever, with every address of the vault. Their node makes a "
+        "key that opens it:",
+        command=command,
+        back=reverse("admin:vault", args=[vault.id]),
+    )
+
+
+class Brought(Pasted, Holders):
+    """The form for importing a key, with the holders and threshold of the new Main group."""
+
+    field_order: tuple[str, ...] = ("printed", "key_share_holders", "threshold", "description")
+
+
+@page
+def bring(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a Main group and an Import request, which gives an empty vault an existing private key."""
+    ctx, vault = vault_desk(request, vault_id)
+    command = f"{settings.QUORATE['SIGNER_COMMAND']} import bring {vault.id} --curve secp256k1"
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        imported_keys = _read(values["printed"], KeyImportBody, command).imported_keys()
+        holders = Holders.chosen(values)
+        group = services.create_group(
+            actor=ctx.actor,
+            vault=vault,
+            type=GroupType.MAIN,
+            participants=len(holders),
+            threshold=values["threshold"],
+            holders=holders,
+        )
+        return create_request(
+            Wish(
+                actor=ctx.actor,
+                vault=vault,
+                type=RequestType.IMPORT,
+                target_group_id=str(group.id),
+                brought=imported_keys,
+                description=values["description"],
+            )
+        )
+
+    return ask(
+        ctx,
+        Brought(ctx.posted, ctx.organisation),
+        create,
+        title=f"Bring a private key into {vault.name}",
+        lead="Whoever has it today can still use it. One of the holders reads it into their node, which "
+        "prints what is to be pasted here:",
+        command=command,
+        back=reverse("admin:vault", args=[vault.id]),
+    )

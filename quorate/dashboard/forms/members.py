@@ -1,0 +1,160 @@
+"""Pages for listing, inviting and editing the members of an organisation."""
+
+import secrets
+from typing import Any
+
+from django import forms
+from django.contrib.auth.models import User
+from django.db import transaction
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from quorate.accounts.services import recovery
+from quorate.dashboard.forms.base import Desk, at_desk, check_recent, done, found, page, refuse
+from vaults import services
+from vaults.errors import ErrorCode, ServiceError
+from vaults.models import Member, Role
+
+_ROLES = {
+    Role.ADMIN: "Administrator: everything here, people and keys of the API too",
+    Role.OPERATOR: "Operator: asks for payments and changes",
+    Role.APPROVER: "Approver: decides with a node of their own",
+    Role.AUDITOR: "Auditor: reads only",
+}
+_ROLE = forms.ChoiceField(
+    label="Role", choices=list(_ROLES.items()), widget=forms.RadioSelect, initial=Role.APPROVER
+)
+
+
+@page
+def people(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    ctx = at_desk(request, organisation_id)
+    members = Member.objects.filter(organisation=ctx.organisation).select_related("user")
+    members = members.prefetch_related("nodes", "user__passkeys").order_by("name")
+    return ctx.show("members", title="People", members=members, roles=dict(Role.choices))
+
+
+class Invitation(forms.Form):
+    name = forms.CharField(label="Name", max_length=100)
+    username = forms.CharField(
+        label="User name", max_length=150, help_text="To log in with. Letters and digits do best."
+    )
+    email = forms.EmailField(
+        label="E-mail", required=False, help_text="For letters that a request waits. They hold no secrets."
+    )
+    role = _ROLE
+
+
+@page
+def invite(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Create a user and a membership, and show the single-use link with which the user sets a password."""
+    ctx = at_desk(request, organisation_id)
+    form = Invitation(ctx.posted)
+    if form.is_valid() and check_recent(request, form):
+        values = form.cleaned_data
+        try:
+            with transaction.atomic():
+                user = services.create_user(
+                    actor=ctx.actor, username=values["username"], password=secrets.token_urlsafe(18)
+                )
+                member = services.add_member(
+                    actor=ctx.actor,
+                    organisation=ctx.organisation,
+                    user=user,
+                    role=values["role"],
+                    name=values["name"],
+                )
+                if values["email"]:
+                    services.set_email(actor=ctx.actor, user=user, email=values["email"])
+                return _way_in(ctx, member, recovery.make_code(actor=ctx.actor, user=user))
+        except ServiceError as error:
+            refuse(form, error)
+    return ctx.ask(
+        form,
+        title="Invite a person",
+        lead="They get a one-time link, by which they set a password and add a passkey.",
+        button="Invite",
+        back=reverse("desk:people", args=[organisation_id]),
+        needs_recent=True,
+    )
+
+
+class Changed(forms.Form):
+    role = _ROLE
+    email = forms.EmailField(label="E-mail", required=False)
+    enabled = forms.BooleanField(
+        label="May log in",
+        help_text="Without it, sessions and API keys end at once. Their nodes go on: those are theirs.",
+        required=False,
+    )
+
+
+@page
+def person(request: HttpRequest, member_id: str) -> HttpResponse:
+    """Edit a member's role, e-mail address and login permission, or create a recovery link for the member."""
+    ctx, member = _member(request, member_id)
+    user = member.user
+    initial = {"role": member.role, "email": user.email, "enabled": user.is_active}
+    form = Changed(ctx.posted, initial=initial)
+    if form.is_valid() and check_recent(request, form):
+        try:
+            if request.POST.get("act") == "code":
+                return _way_in(ctx, member, recovery.make_code(actor=ctx.actor, user=_own_user(ctx, user)))
+            _change(ctx, member, form.cleaned_data)
+            return done(reverse("desk:people", args=[member.organisation_id]))
+        except ServiceError as error:
+            refuse(form, error)
+    return ctx.ask(
+        form,
+        title=member.name,
+        lead=f"Logs in as {user.username}.",
+        button="Save",
+        other_button="Make a new way in",
+        back=reverse("desk:people", args=[member.organisation_id]),
+        needs_recent=True,
+    )
+
+
+def _change(ctx: Desk, member: Member, values: dict[str, Any]) -> None:
+    user = member.user
+    with transaction.atomic():
+        if values["role"] != member.role:
+            _keep_an_administrator(member)
+            services.change_role(actor=ctx.actor, member=member, role=values["role"])
+        if values["email"] != user.email:
+            services.set_email(actor=ctx.actor, user=_own_user(ctx, user), email=values["email"])
+        if values["enabled"] != user.is_active:
+            _keep_an_administrator(member)
+            services.set_enabled(actor=ctx.actor, user=_own_user(ctx, user), enabled=values["enabled"])
+
+
+def _keep_an_administrator(member: Member) -> None:
+    """Raise ServiceError if the member is the organisation's last active administrator."""
+    others = Member.objects.filter(organisation=member.organisation, role=Role.ADMIN, user__is_active=True)
+    if member.role == Role.ADMIN and not others.exclude(pk=member.pk).exists():
+        raise ServiceError(ErrorCode.WRONG_STATE, "this is the last administrator: appoint another one first")
+
+
+def _own_user(ctx: Desk, user: User) -> User:
+    """Return the user if the account has no rights outside this organisation. Raises ServiceError 2025.
+
+    Whoever can change an account's e-mail address or create its recovery code can take over the account.
+    """
+    elsewhere = user.memberships.exclude(organisation=ctx.organisation).exists()
+    if elsewhere or (user.is_superuser and not ctx.viewer.everything):
+        raise ServiceError(
+            ErrorCode.FORBIDDEN, "the account has rights elsewhere too: whoever runs the site can change it"
+        )
+    return user
+
+
+def _way_in(ctx: Desk, member: Member, code: str) -> HttpResponse:
+    """Show the recovery link. This response is the only place where the code appears."""
+    link = recovery.link(ctx.request.build_absolute_uri("/").rstrip("/"), code)
+    return ctx.show("recovery_link", title=f"The way in for {member.name}", member=member, link=link)
+
+
+def _member(request: HttpRequest, member_id: str) -> tuple[Desk, Member]:
+    """Return the context and the member, after checking that the user administers their organisation."""
+    member = found(Member.objects.select_related("user"), member_id)
+    return at_desk(request, member.organisation_id), member

@@ -1,0 +1,57 @@
+"""The organisation page, with links to members, API keys, webhooks, the payments export and the audit log."""
+
+from typing import NamedTuple
+
+from django.contrib import admin
+from django.http import HttpRequest, HttpResponse
+from django.template.response import TemplateResponse
+from django.urls import reverse
+
+from quorate.dashboard.forms.base import page
+from vaults.models import Member, Role
+from vaults.scopes import role_allows
+
+
+class Link(NamedTuple):
+    """A link to a management page.
+
+    `scope` is the scope of the equivalent API endpoint, or "" if only administrators may open the page.
+    """
+
+    name: str
+    description: str
+    page: str
+    scope: str = ""
+
+
+_LINKS = (
+    Link("People", "who is in, with which role, and how they come in", "people"),
+    Link("API keys", "what programs call this site with", "api_keys"),
+    Link("Webhooks", "which programs are told of what happens", "webhooks", "webhook.read"),
+    Link("Payments for accounting", "a sheet of all that was to be signed", "payments", "mpc_key_group.read"),
+    Link("Audit log", "who did what, and whether the log is whole", "log", "api_key.read"),
+)
+
+
+@page
+def home(request: HttpRequest) -> HttpResponse:
+    """Show, for each of the user's organisations, links to the pages that their role allows."""
+    members = Member.objects.filter(user=request.user.pk).select_related("organisation")
+    organisations = [
+        (member.organisation, _links(member)) for member in members.order_by("organisation__name")
+    ]
+    context = {**admin.site.each_context(request), "title": "Organisation", "organisations": organisations}
+    return TemplateResponse(request, "desk/organisation.html", context)
+
+
+def _links(member: Member) -> list[dict[str, str]]:
+    allowed = [
+        link
+        for link in _LINKS
+        if (role_allows(member.role, link.scope) if link.scope else member.role == Role.ADMIN)
+    ]
+    urls = [reverse(f"desk:{link.page}", args=[member.organisation_id]) for link in allowed]
+    return [
+        {"name": link.name, "words": link.description, "url": link_url}
+        for link, link_url in zip(allowed, urls, strict=True)
+    ]

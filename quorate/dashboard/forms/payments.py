@@ -1,0 +1,273 @@
+"""Forms for payments on EVM chains and for signing text messages. Bitcoin is in
+`quorate.dashboard.forms.bitcoin_payments`.
+"""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from decimal import Decimal
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from chains import evm_networks
+from chains.address_types import KINDS
+from chains.addresses import evm_address
+from chains.decoders.effects import Unreadable
+from chains.decoders.ethereum import Transaction
+from chains.schemes import ECDSA, ED25519
+from chains.wallet_chains import evm_text
+from mpc.curves import SECP256K1
+from mpc.message_hash import hash_message
+from quorate.dashboard.forms.base import Desk, page
+from quorate.dashboard.forms.request_actions import Note, ask
+from quorate.dashboard.forms.vaults import GroupField, groups_with_shares, vault_desk
+from tss.builders import Wish
+from tss.documents import intent_of
+from tss.models import RequestType, State, TssRequest
+from tss.services import create_request
+from vaults import policies
+from vaults.models import GroupType, Vault
+from vaults.representation import addresses
+from wire.address_book import Book, Token
+from wire.address_list import Wanted
+from wire.sign_batch import Batch, BatchItem
+
+_EVM, _SOLANA = KINDS["eth"][ECDSA], KINDS["sol"][ED25519]
+# The number of the vault's addresses that are offered as senders.
+_ACCOUNTS = 5
+_GWEI = 10**9
+# The transaction type of EIP-1559, and the gas limits for sending the native coin and a typical token.
+_TYPE, _COIN_GAS, _TOKEN_GAS = 2, 50_000, 150_000
+_COIN_DECIMALS = 18
+_TRANSFER = hash_message("keccak256", b"transfer(address,uint256)")[:4]
+_PREFIX = "chain "
+# This many of the newest Sign requests are searched to find the next nonce.
+_LOOKED_AT = 200
+_ENDED = (State.REJECTED, State.EXPIRED, State.CANCELLED, State.UNSATISFIABLE, State.FAILED)
+
+
+class Signed(Note):
+    """The base form for Sign requests."""
+
+    def choose_group(self, vault: Vault) -> None:
+        """Add a field for choosing the group that signs, if the vault has several Signing groups."""
+        groups = groups_with_shares(vault, GroupType.SIGNING)
+        if len(groups) > 1:
+            self.fields["target_group_id"] = GroupField(groups, label="Who signs")
+
+
+class Payment(Signed):
+    """The form for a payment on an EVM chain.
+
+    `payee` is a recipient from the address book, and `to` is for an address that is not listed there.
+    """
+
+    payee = forms.ChoiceField(label="Pay to", required=False)
+    to = forms.CharField(
+        label="Another address",
+        help_text="Only for somebody who is not in the vault's address book. Compare it in full.",
+        required=False,
+        max_length=60,
+        # A text area shows the whole address even on a phone.
+        widget=forms.Textarea(attrs={"rows": 2, "spellcheck": "false"}),
+    )
+    amount = forms.DecimalField(label="Amount", min_value=Decimal(0), max_digits=40, decimal_places=18)
+    asset = forms.ChoiceField(label="Of")
+    account = forms.TypedChoiceField(label="From", coerce=int)
+    gas_price = forms.DecimalField(
+        label="Highest fee, gwei for a unit of gas",
+        help_text="What the network's explorer shows today, and some more; what is not needed is not taken.",
+        min_value=Decimal(0),
+        max_digits=9,
+        decimal_places=3,
+        initial=30,
+    )
+    nonce = forms.IntegerField(
+        label="Number of the payment",
+        help_text="How many transactions this address has sent so far. The site counts those that it knows "
+        "of.",
+        min_value=0,
+        required=False,
+    )
+    field_order = ("payee", "to", "amount", "asset", "account", "description", "gas_price", "nonce")
+    # Most users keep the defaults of these fields, so the template collapses them.
+    folded, folded_title = ("gas_price", "nonce"), "Fee, and number of the payment"
+
+    def __init__(self, data: Any, address_book: Book, accounts: list[str]) -> None:
+        super().__init__(data)
+        self._payees = {entry.name: entry for entry in address_book.payees if entry.chain.startswith(_PREFIX)}
+        self._assets = {f"{entry.symbol} {entry.chain}": entry for entry in _assets(address_book)}
+        choices: dict[str, list[tuple[Any, str]]] = {
+            "payee": [
+                ("", "somebody else"),
+                *(
+                    (name, f"{name}: {entry.address}, {evm_networks.spoken(entry.chain)}")
+                    for name, entry in self._payees.items()
+                ),
+            ],
+            "asset": [
+                (key, f"{entry.symbol} on {evm_networks.spoken(entry.chain)}")
+                for key, entry in self._assets.items()
+            ],
+            "account": list(enumerate(accounts)),
+        }
+        for name, values in choices.items():
+            field: Any = self.fields[name]
+            field.choices = values
+
+    def clean_to(self) -> str:
+        return "".join(self.cleaned_data["to"].split())
+
+    def clean(self) -> dict[str, Any]:
+        values: dict[str, Any] = super().clean() or {}
+        recipient, asset = (
+            self._payees.get(values.get("payee", "")),
+            self._assets.get(values.get("asset", "")),
+        )
+        typed_address = values.get("to", "")
+        if recipient and typed_address:
+            self.add_error("to", "Choose a name or type an address, not both.")
+        elif not recipient and not _is_account(typed_address):
+            self.add_error("to", "This is no address: copy it again, with its checksum.")
+        elif recipient and asset and recipient.chain != asset.chain:
+            self.add_error("asset", f"{recipient.name} is paid on {evm_networks.spoken(recipient.chain)}.")
+        if asset and "amount" in values and values["amount"].scaleb(asset.decimals) % 1:
+            self.add_error("amount", f"{asset.symbol} has {asset.decimals} decimals.")
+        return values
+
+    def transaction(self, values: dict[str, Any]) -> Transaction:
+        """Build the unsigned transaction from the cleaned data of a valid form."""
+        recipient, asset = self._payees.get(values["payee"]), self._assets[values["asset"]]
+        to = bytes.fromhex((recipient.address if recipient else values["to"])[2:])
+        amount, price = int(values["amount"].scaleb(asset.decimals)), int(values["gas_price"] * _GWEI)
+        fields: dict[str, Any] = {"to": to, "value": amount, "data": b"", "gas": _COIN_GAS}
+        if asset.contract:
+            data = _TRANSFER + to.rjust(32, b"\0") + amount.to_bytes(32)
+            fields = {"to": bytes.fromhex(asset.contract[2:]), "value": 0, "data": data, "gas": _TOKEN_GAS}
+        return Transaction(
+            _TYPE,
+            nonce=values["nonce"] or 0,
+            gas_price=price,
+            tip=min(price, _GWEI),
+            chain_id=int(asset.chain.removeprefix(_PREFIX)),
+            **fields,
+        )
+
+
+def _assets(address_book: Book) -> Iterator[Token]:
+    """Yield the native coins of the known EVM chains, and then the address book's EVM tokens."""
+    for chain in evm_networks.KNOWN:
+        yield Token(chain, "", evm_networks.symbol(chain), _COIN_DECIMALS)
+    yield from (entry for entry in address_book.tokens if entry.chain.startswith(_PREFIX))
+
+
+def _is_account(text: str) -> bool:
+    """Return whether `text` is an address with a valid EIP-55 checksum, since a typo would lose the money."""
+    try:
+        return len(text) == 42 and text == evm_address(bytes.fromhex(text.removeprefix("0x")))
+    except ValueError:
+        return False
+
+
+@page
+def pay(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a Sign request for a coin or token payment on an EVM chain."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = Payment(ctx.posted, policies.current(vault).book, _accounts(vault))
+    form.choose_group(vault)
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        path, payment = (*_EVM.path, values["account"]), form.transaction(values)
+        if values["nonce"] is None:
+            payment = replace(payment, nonce=_sent(vault, path, payment.chain_id))
+        batch = Batch(ECDSA, "keccak256", (BatchItem(payment.encode(), path),))
+        return sign(ctx, vault, batch, values)
+
+    return ask(
+        ctx,
+        form,
+        create,
+        title=f"Pay from {vault.name}",
+        lead="On Ethereum and chains like it. Holders approve what is signed here; when it is, the "
+        "request's page has the transaction, ready to be sent.",
+        back=reverse("admin:vault", args=[vault.id]),
+    )
+
+
+def _accounts(vault: Vault) -> list[str]:
+    """Return the vault's first EVM addresses, or none if it has no secp256k1 key."""
+    root = vault.root_keys.filter(curve=SECP256K1.name.upper()).first()
+    if root is None:
+        return []
+    address_query = Wanted(chain="eth", first=0, count=_ACCOUNTS)
+    return [row["address"] for row in addresses(vault, address_query)["addresses"]]
+
+
+def _sent(vault: Vault, path: tuple[int, ...], chain_id: int | None) -> int:
+    """Return the next nonce for the key at `path` on a chain, based on the vault's recent Sign requests."""
+    rows = TssRequest.objects.filter(vault=vault, type=RequestType.SIGN).exclude(state__in=_ENDED)
+    nonces = [-1]
+    for text in rows.order_by("-created_at").values_list("intent", flat=True)[:_LOOKED_AT]:
+        batch = intent_of(text).sign
+        for item in batch.items if batch and batch.hash == "keccak256" else ():
+            with suppress(Unreadable):
+                payment = Transaction.parse(item.message)
+                nonces += [payment.nonce] if (item.path, payment.chain_id) == (path, chain_id) else []
+    return max(nonces) + 1
+
+
+class Message(Signed):
+    """The form for signing a text message, which moves no funds."""
+
+    text = forms.CharField(label="Text", max_length=4000, widget=forms.Textarea(attrs={"rows": 6}))
+    chain = forms.ChoiceField(
+        label="Signed as on",
+        choices=(("eth", "Ethereum and chains like it"), ("sol", "Solana")),
+        widget=forms.RadioSelect,
+        initial="eth",
+    )
+    field_order = ("text", "chain", "description")
+
+
+@page
+def message(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a Sign request for a text message, signed by the vault's first EVM or Solana address."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = Message(ctx.posted)
+    form.choose_group(vault)
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        # Browsers submit line breaks as CRLF.
+        text = values["text"].replace("\r\n", "\n").encode()
+        if values["chain"] == "eth":
+            text = evm_text(text)
+            batch = Batch(ECDSA, "keccak256", (BatchItem(text, (*_EVM.path, 0)),))
+        else:
+            batch = Batch(ED25519, "none", (BatchItem(text, (*_SOLANA.path, 0)),))
+        return sign(ctx, vault, batch, values)
+
+    return ask(
+        ctx,
+        form,
+        create,
+        title=f"Sign a text with {vault.name}",
+        lead="To prove that an address is yours, or to log in somewhere. It is signed by the first address.",
+        back=reverse("admin:vault", args=[vault.id]),
+    )
+
+
+def sign(ctx: Desk, vault: Vault, batch: Batch, values: dict[str, Any]) -> TssRequest:
+    """Create a Sign request for `batch`, taking the group and the note from the form's cleaned data."""
+    return create_request(
+        Wish(
+            actor=ctx.actor,
+            vault=vault,
+            type=RequestType.SIGN,
+            batch=batch,
+            target_group_id=values.get("target_group_id", ""),
+            description=values["description"],
+        )
+    )

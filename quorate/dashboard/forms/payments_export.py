@@ -1,0 +1,88 @@
+"""The CSV export of payments for accounting: amounts, recipients, requesters and approvers."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from django.http import HttpRequest, HttpResponse
+from django.utils import timezone
+
+from chains import amounts, evm_networks
+from chains.decoders.effects import NETWORK, Pay
+from mpc.xpub import path_text
+from quorate.dashboard.forms.base import at_desk, page
+from quorate.dashboard.forms.csv_export import sheet
+from quorate.dashboard.labels import name_of
+from tss.approval_cache import approvals_of
+from tss.documents import intent_of, policy_of
+from tss.models import Decision, RequestType, TssRequest
+from wire.canonical_json import CanonicalError
+from wire.fields import WireError
+from wire.summaries.effects import sentence
+
+_HEAD = (
+    "time (UTC)",
+    "vault",
+    "state",
+    "amount",
+    "currency",
+    "to",
+    "address",
+    "chain",
+    "what it does",
+    "paid by key",
+    "asked by",
+    "approved by",
+    "note",
+    "request",
+)
+_MAX_ROWS = 10_000
+
+
+@page
+def payments(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    """Return a CSV file with one row per payment in the organisation's Sign requests, newest first."""
+    ctx = at_desk(request, organisation_id, "mpc_key_group.read")
+    rows = TssRequest.objects.filter(organisation=ctx.organisation, type=RequestType.SIGN)
+    rows = rows.select_related("vault", "requester_member").prefetch_related("approvals", "voters")
+    newest = rows.order_by("-created_at", "-id")[:_MAX_ROWS]
+    lines = (line for row in newest.iterator(200) for line in _lines(row))
+    return sheet(f"payments-{timezone.now():%Y-%m-%d}", _HEAD, lines)
+
+
+def _lines(request: TssRequest) -> Iterator[tuple[Any, ...]]:
+    """Yield one CSV row for each effect of a Sign request, except for network fees."""
+    try:
+        payloads, address_book = intent_of(request.intent).readings, policy_of(request.policy).book
+    except (CanonicalError, WireError):
+        return  # The documents are corrupt, so the request was never signed.
+    names = {voter.node_id: voter.name for voter in request.voters.all()}
+    approved = {row.node_id: None for row in approvals_of(request) if row.decision == Decision.APPROVE}
+    requester = request.requester_member.name if request.requester_member else "a program"
+    end = (
+        requester,
+        ", ".join(names.get(node_id, node_id) for node_id in approved),
+        request.description,
+        request.id,
+    )
+    start = (request.created_at, request.vault.name, name_of(request.state))
+    for decoded in payloads:
+        keys = ", ".join(dict.fromkeys(path_text(item.path) for item in decoded.items))
+        for effect in decoded.effects:
+            if isinstance(effect, Pay) and effect.to == NETWORK:
+                continue  # The maximum fee is not the actual fee, so it is of no use for accounting.
+            amount = currency = to = address = chain = ""
+            if isinstance(effect, Pay):
+                token_info, recipient = (
+                    address_book.money(effect.asset),
+                    address_book.payee(effect.asset.chain, effect.to),
+                )
+                amount = (
+                    amounts.decimal(effect.amount, token_info[1]).replace(",", "")
+                    if token_info
+                    else str(effect.amount)
+                )
+                currency = token_info[0] if token_info else f"units of {effect.asset.contract}"
+                to, address = recipient.name if recipient else "", effect.to
+                chain = evm_networks.spoken(effect.asset.chain)
+            description = sentence(effect, address_book)
+            yield *start, amount, currency, to, address, chain, description, keys, *end

@@ -1,0 +1,136 @@
+"""The form for editing a vault's policy, with a preview of the changes before the request is submitted."""
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from quorate.dashboard.forms.base import Desk, done, page, refuse
+from quorate.dashboard.forms.request_actions import Note, ask
+from quorate.dashboard.forms.vaults import vault_desk
+from quorate.dashboard.labels import name_of
+from tss.builders import Wish
+from tss.models import RequestType, TssRequest
+from tss.services import create_request
+from tss.services.group_changes import set_first_policy
+from vaults import policies
+from vaults.errors import ServiceError
+from vaults.models import Vault
+from wire.intent import EXPORT, TYPES
+from wire.vault_policy import CREATORS, VaultPolicy
+
+_HOUR_MS = 3600 * 1000
+_CREATORS = {"admin": "administrators", "operator": "operators", "approver": "approvers", "robot": "programs"}
+_MAY = "may_"
+
+
+class Policy(Note):
+    """The policy form. Durations are in hours, and each request type has a field for who may create it."""
+
+    required_approvals = forms.IntegerField(
+        label="Approvals of every request",
+        help_text="Of those who hold the key; more where the key itself needs more.",
+        min_value=2,
+    )
+    export_approvals = forms.IntegerField(
+        label="Approvals to give the private key out",
+        help_text="Only where somebody may ask for that.",
+        min_value=2,
+        required=False,
+    )
+    request_lifetime = forms.IntegerField(label="Hours that a request waits for approvals", min_value=1)
+    erase_grace = forms.IntegerField(
+        label="Hours that old shares are kept after new ones are in use", min_value=0
+    )
+    shared_nodes = forms.BooleanField(label="A node may hold shares in several groups", required=False)
+
+    def __init__(self, data: Any, policy: VaultPolicy) -> None:
+        current = policy.to_json()
+        super().__init__(
+            data,
+            initial={
+                **{
+                    name: current.get(name)
+                    for name in ("required_approvals", "export_approvals", "shared_nodes")
+                },
+                "request_lifetime": policy.request_lifetime // _HOUR_MS,
+                "erase_grace": policy.erase_grace // _HOUR_MS,
+            },
+        )
+        self._policy = policy
+        for type in TYPES:
+            self.fields[f"{_MAY}{type}"] = forms.MultipleChoiceField(
+                label=f"Who may ask: {name_of(type).lower()}",
+                choices=[(creator, _CREATORS[creator]) for creator in CREATORS],
+                initial=list(policy.creators.get(type, ())),
+                widget=forms.CheckboxSelectMultiple,
+                required=False,
+            )
+
+    def changes(self, values: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the values that differ from the current policy, in the API's format."""
+        creators = {type: values[f"{_MAY}{type}"] for type in TYPES if values[f"{_MAY}{type}"]}
+        submitted = {
+            "creators": creators,
+            "required_approvals": values["required_approvals"],
+            "export_approvals": values["export_approvals"] if EXPORT in creators else None,
+            "request_lifetime": values["request_lifetime"] * _HOUR_MS,
+            "erase_grace": values["erase_grace"] * _HOUR_MS,
+            "shared_nodes": values["shared_nodes"],
+        }
+        # The form rounds durations to whole hours. Skip unedited fields, so that they keep their exact
+        # values.
+        unedited = {name for name in self.fields if name in submitted and name not in self.changed_data}
+        current = self._policy.to_json()
+        return {
+            name: value
+            for name, value in submitted.items()
+            if name not in unedited and value != current.get(name)
+        }
+
+
+@page
+def policy(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = vault_desk(request, vault_id)
+    form = Policy(ctx.posted, policies.current(vault))
+    return change(ctx, vault, form, form.changes, title=f"Rules of {vault.name}")
+
+
+def change(
+    ctx: Desk,
+    vault: Vault,
+    form: forms.Form,
+    changes: Callable[[dict[str, Any]], dict[str, Any]],
+    title: str,
+) -> HttpResponse:
+    """Handle a form that changes a vault's policy.
+
+    A vault without a key is changed directly. Otherwise the form creates a PolicyChange request. `changes`
+    converts the form's cleaned data to policy changes in the API's format.
+    """
+    back = reverse("admin:vault", args=[vault.id])
+    if vault.root_keys.exists():
+
+        def create(values: dict[str, Any]) -> TssRequest:
+            return create_request(
+                Wish(
+                    actor=ctx.actor,
+                    vault=vault,
+                    type=RequestType.POLICY_CHANGE,
+                    policy=changes(values),
+                    description=values["description"],
+                )
+            )
+
+        lead = "The Main group approves a change of the rules, by the rules as they are now."
+        return ask(ctx, form, create, title=title, lead=lead, back=back)
+    del form.fields["description"]
+    if form.is_valid():
+        try:
+            set_first_policy(actor=ctx.actor, vault=vault, changes=changes(form.cleaned_data))
+            return done(back)
+        except ServiceError as error:
+            refuse(form, error)
+    return ctx.ask(form, title=title, lead="They hold from the first key on.", button="Save", back=back)

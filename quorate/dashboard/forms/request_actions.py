@@ -1,0 +1,119 @@
+"""The preview-then-submit flow of forms that create a request, and views to cancel, retry or resubmit one."""
+
+from collections.abc import Callable
+from typing import Any
+
+from django import forms
+from django.db import transaction
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from quorate.dashboard import labels, request_page, selectors, summaries
+from quorate.dashboard.forms.base import Desk, at_desk, done, page, refuse
+from quorate.dashboard.permissions import viewer_of
+from quorate.dashboard.views import found_request
+from tss import services
+from tss.models import TssRequest
+from vaults.errors import ServiceError
+
+SCOPE = "mpc_key_group.create"
+
+
+class Note(forms.Form):
+    """The base form for creating a request, with the note that approvers see."""
+
+    description = forms.CharField(
+        label="Note to those who approve",
+        help_text="They see it as your unverified words.",
+        required=False,
+        max_length=1000,
+        widget=forms.Textarea(attrs={"rows": 2}),
+    )
+
+
+def ask(
+    ctx: Desk, form: forms.Form, create: Callable[[dict[str, Any]], TssRequest], **context: Any
+) -> HttpResponse:
+    """Handle a form that creates a request: first show a preview, and submit it on a second button press.
+
+    `create` creates the request from the form's cleaned data. It runs inside a transaction, which is rolled
+    back for the preview.
+    """
+    action = ctx.request.POST.get("act")
+    if ctx.posted is None or not form.is_valid() or action == "change":
+        return ctx.ask(form, button="Show what it will need", **context)
+    try:
+        with transaction.atomic():
+            request = create(form.cleaned_data)
+            if action == "send":
+                return done(reverse("admin:request", args=[request.id]))
+            preview = _looked_at(ctx, request)
+            # All checks have run by now. The rollback ensures that no approver is asked yet.
+            transaction.set_rollback(True)
+    except ServiceError as error:
+        refuse(form, error)
+        return ctx.ask(form, button="Show what it will need", **context)
+    return ctx.show("preview", form=form, **preview, **context)
+
+
+def _looked_at(ctx: Desk, created: TssRequest) -> dict[str, Any]:
+    """Return the preview's template context. It must be read before the request's rows are rolled back."""
+    request = selectors.find_request(ctx.viewer, created.id)
+    assert request is not None  # noqa: S101 - it was just created in the member's organisation
+    summary = summaries.meaning(request)
+    return {
+        "asked": request,
+        "heading": labels.title(request),
+        "meaning": summary,
+        "members": request_page.members(request, summary),
+        "meters": request_page.meters(ctx.viewer, request),
+        "expires_at": request.expires_at,
+    }
+
+
+_ACTS: dict[str, tuple[str, str, Callable[..., TssRequest]]] = {
+    "cancel": (
+        "Cancel this request",
+        "Nobody can approve it any more, and nothing happens. What was approved is void.",
+        services.cancel_request,
+    ),
+    "retry": (
+        "Try again",
+        "The approvals that it has stay valid. Nodes that were proved guilty or stayed silent are left out "
+        "where there are others.",
+        services.retry_request,
+    ),
+    "again": (
+        "Ask for it again",
+        "This makes a new request that would do the same. It needs new approvals.",
+        services.ask_again,
+    ),
+}
+
+
+def _act(name: str) -> Callable[..., HttpResponse]:
+    """Build the view that confirms and then performs one of `_ACTS` on an existing request."""
+    title, lead, service = _ACTS[name]
+
+    @page
+    def view(request: HttpRequest, request_id: str) -> HttpResponse:
+        viewer = viewer_of(request)
+        row = found_request(viewer, request_id)  # type: ignore[arg-type]
+        ctx = at_desk(request, row.organisation_id, SCOPE)
+        form = forms.Form(ctx.posted)
+        if form.is_valid():
+            try:
+                changed = service(actor=ctx.actor, request=row)
+                return done(reverse("admin:request", args=[changed.id]))
+            except ServiceError as error:
+                refuse(form, error)
+        summary = summaries.sentence_of(row)
+        back = reverse("admin:request", args=[row.id])
+        return ctx.ask(
+            form, title=title, lead=lead, about=labels.named(summary, row), button=title, back=back
+        )
+
+    return view
+
+
+cancel, retry, again = map(_act, _ACTS)

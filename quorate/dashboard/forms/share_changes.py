@@ -1,0 +1,201 @@
+"""Forms that change a group's shares or role: Refresh and its schedule, Reshare, Erase and RoleChange."""
+
+from typing import Any
+
+from django import forms
+from django.http import Http404, HttpRequest, HttpResponse
+from django.urls import reverse
+
+from quorate.dashboard import group_page
+from quorate.dashboard.forms.base import done, page, refuse
+from quorate.dashboard.forms.holder_fields import Holders, group_label
+from quorate.dashboard.forms.request_actions import Note, ask
+from quorate.dashboard.forms.vaults import GroupField, groups_with_shares, vault_desk
+from quorate.dashboard.labels import group_name, name_of
+from tss.builders import Wish
+from tss.models import OPEN_STATES, RequestType, TssRequest
+from tss.services import create_request
+from vaults.errors import ServiceError
+from vaults.models import Group, GroupType, Vault
+from vaults.services import schedule_refresh
+from wire.intent import CONVERTED, RETIRED
+
+
+class OfGroup(Note):
+    """The base form for a request about one group."""
+
+    target_group_id = GroupField([], label="Group")
+    field_order: tuple[str, ...] = ("target_group_id", "description")
+
+    def __init__(self, data: Any, groups: list[Group], chosen: str = "") -> None:
+        super().__init__(data)
+        self.fields["target_group_id"] = GroupField(groups, label="Group")
+        if chosen:
+            self.fields["target_group_id"].initial = chosen
+        self.order_fields(self.field_order)
+
+
+def waiting_to_sign(vault: Vault) -> int:
+    """Count the vault's open Sign requests.
+
+    New shares end a group's open Sign requests, because these refer to the current share set (R27).
+    """
+    return TssRequest.objects.filter(vault=vault, type=RequestType.SIGN, state__in=OPEN_STATES).count()
+
+
+@page
+def refresh(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a Refresh request, which gives the same holders new shares."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = OfGroup(ctx.posted, groups_with_shares(vault), request.GET.get("group", ""))
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        return create_request(Wish(actor=ctx.actor, vault=vault, type=RequestType.REFRESH, **values))
+
+    open_count = waiting_to_sign(vault)
+    return ask(
+        ctx,
+        form,
+        create,
+        title=f"Renew shares of {vault.name}",
+        lead="The same holders get new shares, and old ones are worthless. Passkeys that holders have added "
+        "since count from then on. The key and its addresses stay.",
+        caution=f"Payments or messages that wait to be signed: {open_count}. If they are the same group's, "
+        "the new shares end them: decide them first, or ask for them again afterwards."
+        if open_count
+        else "",
+        back=reverse("admin:vault", args=[vault.id]),
+    )
+
+
+class Schedule(OfGroup):
+    """The form for a group's refresh schedule. An empty `every_days` disables the schedule."""
+
+    every_days = forms.IntegerField(
+        label="Every so many days",
+        help_text="Empty: never by itself.",
+        min_value=1,
+        max_value=365,
+        required=False,
+    )
+    field_order: tuple[str, ...] = ("target_group_id", "every_days")
+
+
+@page
+def schedule(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Set how often the coordinator automatically requests a Refresh of a group."""
+    ctx, vault = vault_desk(request, vault_id, "mpc_key_group.update")
+    groups = groups_with_shares(vault)
+    form, back = Schedule(ctx.posted, groups), reverse("admin:vault", args=[vault.id])
+    del form.fields["description"]
+    if form.is_valid():
+        group = next(
+            candidate for candidate in groups if str(candidate.id) == form.cleaned_data["target_group_id"]
+        )
+        try:
+            schedule_refresh(actor=ctx.actor, group=group, every_days=form.cleaned_data["every_days"])
+            return done(back)
+        except ServiceError as error:
+            refuse(form, error)
+    lead = "The site asks for new shares by itself. Holders approve each time, or their nodes' rules do."
+    title = f"Renew shares of {vault.name} by itself"
+    return ctx.ask(form, title=title, lead=lead, button="Save", back=back)
+
+
+class Reshare(Note, Holders):
+    field_order: tuple[str, ...] = ("key_share_holders", "threshold", "description")
+
+
+@page
+def reshare(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
+    """Create a Reshare request, which changes a group's holders or its threshold."""
+    ctx, vault = vault_desk(request, vault_id)
+    group = next(
+        (candidate for candidate in groups_with_shares(vault) if str(candidate.id) == group_id), None
+    )
+    if group is None:
+        raise Http404("group")
+    holders = [holder.replacement_id or holder.node_id for holder in group.holders.all()]
+    form = Reshare(ctx.posted, ctx.organisation, holders, initial={"threshold": group.threshold})
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        return create_request(
+            Wish(
+                actor=ctx.actor,
+                vault=vault,
+                type=RequestType.RESHARE,
+                target_group_id=group_id,
+                holders=Holders.chosen(values),
+                threshold=values["threshold"],
+                description=values["description"],
+            )
+        )
+
+    return ask(
+        ctx,
+        form,
+        create,
+        title=f"Holders of the {name_of(group.type)} of {vault.name}",
+        lead="Enough of today's holders give new shares to those whom you choose here. The key and its "
+        "addresses stay.",
+        back=reverse("admin:vault", args=[vault.id]),
+    )
+
+
+@page
+def erase(request: HttpRequest, vault_id: str, group_id: str) -> HttpResponse:
+    """Create an Erase request, which asks a group's nodes to erase their shares."""
+    ctx, vault = vault_desk(request, vault_id)
+    group = group_page.find(vault, group_id)
+    if group is None:
+        raise Http404("group")
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        return create_request(
+            Wish(actor=ctx.actor, vault=vault, type=RequestType.ERASE, target_group_id=group_id, **values)
+        )
+
+    return ask(
+        ctx,
+        Note(ctx.posted),
+        create,
+        title=f"Erase the shares of a {group_name(group)} of {vault.name}",
+        lead="The Main group approves this on its nodes and proves that it can still use the key. The nodes "
+        "of this group then stop using their shares, and erase them after the vault's grace period.",
+        about=f"{group_name(group)}: {group_label(group)}",
+        # The preview derives the same warning from the intent.
+        caution=group_page.last_recovery_warning(group) if ctx.posted is None else "",
+        back=reverse("admin:group", args=[vault.id, group.id]),
+    )
+
+
+class Promotion(OfGroup):
+    """The form for promoting a Signing group. `original_main` is what happens to the old Main group."""
+
+    original_main = forms.ChoiceField(
+        label="The old Main group",
+        choices=((RETIRED, "is retired"), (CONVERTED, "stays as a Signing group")),
+        widget=forms.RadioSelect,
+        initial=RETIRED,
+    )
+    field_order: tuple[str, ...] = ("target_group_id", "original_main", "description")
+
+
+@page
+def promote(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a RoleChange request, which makes a Signing group the Main group."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = Promotion(ctx.posted, groups_with_shares(vault, GroupType.SIGNING))
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        return create_request(Wish(actor=ctx.actor, vault=vault, type=RequestType.ROLE_CHANGE, **values))
+
+    return ask(
+        ctx,
+        form,
+        create,
+        title=f"Another Main group for {vault.name}",
+        lead="The Main group alone gives shares to others and decides the rules. A Signing group can take "
+        "its place; both groups approve.",
+        back=reverse("admin:vault", args=[vault.id]),
+    )

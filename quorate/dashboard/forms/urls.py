@@ -1,0 +1,73 @@
+"""URL patterns of the forms, under /admin/desk/ and in the URL namespace "desk"."""
+
+from django.urls import path
+
+from quorate.dashboard.forms import (
+    address_book,
+    api_keys,
+    audit_log,
+    bitcoin_payments,
+    fee_bump,
+    key_import_export,
+    members,
+    nodes,
+    organisation,
+    payments,
+    payments_export,
+    policy,
+    replace_node,
+    request_actions,
+    rpc_keys,
+    share_changes,
+    vaults,
+    webhooks,
+)
+from vaults.api.converters import IdConverter  # noqa: F401 - registers <id:...>
+
+app_name = "desk"
+
+_IN = "in/<id:organisation_id>/"
+_VAULT = "vault/<id:vault_id>/"
+
+urlpatterns = [
+    path("", organisation.home, name="home"),
+    path(f"{_IN}vault/", vaults.new_vault, name="new_vault"),
+    path(f"{_IN}people/", members.people, name="people"),
+    path(f"{_IN}people/invite/", members.invite, name="invite"),
+    path("person/<id:member_id>/", members.person, name="person"),
+    path(f"{_IN}node/", nodes.new_node, name="new_node"),
+    path("node/<id:tss_node_id>/owner/", nodes.owner, name="owner"),
+    path("node/<id:tss_node_id>/replace/", replace_node.replace, name="replace"),
+    path(f"{_IN}keys/", api_keys.api_keys, name="api_keys"),
+    path(f"{_IN}keys/new/", api_keys.new_key, name="new_key"),
+    path("key/<id:key_id>/revoke/", api_keys.revoke_key, name="revoke_key"),
+    path(f"{_IN}webhooks/", webhooks.webhooks, name="webhooks"),
+    path(f"{_IN}webhooks/new/", webhooks.new_webhook, name="new_webhook"),
+    path("webhook/<id:endpoint_id>/", webhooks.webhook, name="webhook"),
+    path(f"{_IN}log/", audit_log.log, name="log"),
+    path(f"{_IN}log/export/", audit_log.export, name="log_export"),
+    path(f"{_IN}payments/", payments_export.payments, name="payments"),
+    path(f"{_VAULT}pay/", payments.pay, name="pay"),
+    path(f"{_VAULT}bitcoins/", bitcoin_payments.bitcoins, name="bitcoins"),
+    path(f"{_VAULT}text/", payments.message, name="message"),
+    path(f"{_VAULT}rename/", vaults.rename, name="rename"),
+    path(f"{_VAULT}key/", vaults.first_key, name="first_key"),
+    path(f"{_VAULT}import/", key_import_export.bring, name="import"),
+    path(f"{_VAULT}export/", key_import_export.export, name="export"),
+    path(f"{_VAULT}group/", vaults.new_group, name="new_group"),
+    path(f"{_VAULT}group/<id:group_id>/holders/", share_changes.reshare, name="reshare"),
+    path(f"{_VAULT}group/<id:group_id>/erase/", share_changes.erase, name="erase"),
+    path(f"{_VAULT}refresh/", share_changes.refresh, name="refresh"),
+    path(f"{_VAULT}schedule/", share_changes.schedule, name="schedule"),
+    path(f"{_VAULT}recover/", replace_node.recover, name="recover"),
+    path(f"{_VAULT}main/", share_changes.promote, name="promote"),
+    path(f"{_VAULT}book/", address_book.book, name="book"),
+    path(f"{_VAULT}tools/", rpc_keys.tools, name="tools"),
+    path(f"{_VAULT}tools/new/", rpc_keys.new_tool, name="new_tool"),
+    path("tool/<id:tool_id>/revoke/", rpc_keys.revoke_tool, name="revoke_tool"),
+    path(f"{_VAULT}rules/", policy.policy, name="rules"),
+    path("request/<id:request_id>/cancel/", request_actions.cancel, name="cancel"),
+    path("request/<id:request_id>/retry/", request_actions.retry, name="retry"),
+    path("request/<id:request_id>/again/", request_actions.again, name="again"),
+    path("request/<id:request_id>/replace/", fee_bump.replace, name="stuck"),
+]

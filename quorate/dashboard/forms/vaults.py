@@ -1,0 +1,166 @@
+"""Forms for creating and renaming a vault, generating its first key, and adding groups."""
+
+from collections.abc import Callable
+from typing import Any
+
+from django import forms
+from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
+
+from quorate.dashboard.forms.base import Desk, at_desk, done, page, refuse
+from quorate.dashboard.forms.holder_fields import Holders, group_label
+from quorate.dashboard.forms.request_actions import SCOPE, Note, ask
+from quorate.dashboard.labels import name_of
+from quorate.dashboard.permissions import viewer_of
+from quorate.dashboard.views import found_vault
+from tss.builders import Wish
+from tss.models import RequestType, TssRequest
+from tss.services import ask_for_first_key, create_request
+from vaults import selectors, services
+from vaults.errors import ServiceError
+from vaults.models import Group, GroupStatus, GroupType, Vault
+
+
+def vault_desk(request: HttpRequest, vault_id: str, scope: str = SCOPE) -> tuple[Desk, Vault]:
+    """Return the context and the vault, after checking that the member's role allows `scope`.
+
+    Raises Http404 or PermissionDenied.
+    """
+    viewer = viewer_of(request)
+    vault = found_vault(viewer, vault_id)  # type: ignore[arg-type]
+    return at_desk(request, vault.organisation_id, scope), vault
+
+
+def groups_with_shares(vault: Vault, *types: GroupType) -> list[Group]:
+    """Return the vault's groups that hold shares now, oldest first, optionally only those of `types`."""
+    return list(
+        selectors.groups(vault=vault, types=types).filter(status=GroupStatus.VALID).order_by("created_at")
+    )
+
+
+class GroupField(forms.ChoiceField):
+    """A field for choosing one of `groups`. The first group is preselected."""
+
+    def __init__(self, groups: list[Group], **options: Any) -> None:
+        choices = [(str(group.id), f"{name_of(group.type)}: {group_label(group)}") for group in groups]
+        super().__init__(choices=choices, initial=choices[0][0] if choices else "", **options)
+
+
+class NewVault(Holders):
+    """The form for a new vault, together with the holders of its key."""
+
+    name = forms.CharField(label="Name", max_length=30)
+    field_order: tuple[str, ...] = ("name", "key_share_holders", "threshold")
+
+
+@page
+def new_vault(request: HttpRequest, organisation_id: str) -> HttpResponse:
+    ctx = at_desk(request, organisation_id, "mpc_vault.create")
+
+    form = NewVault(ctx.posted, ctx.organisation)
+    lead = "A vault has one key, of which each holder gets a share. Every holder approves before it is made."
+    return ask(ctx, form, _first_key(ctx, form), title="New vault", lead=lead, back=reverse("admin:vaults"))
+
+
+class Name(forms.Form):
+    name = forms.CharField(label="Name", max_length=30)
+
+
+@page
+def rename(request: HttpRequest, vault_id: str) -> HttpResponse:
+    ctx, vault = vault_desk(request, vault_id, "mpc_vault.update")
+    form, back = Name(ctx.posted, initial={"name": vault.name}), reverse("admin:vault", args=[vault.id])
+    if form.is_valid():
+        try:
+            services.update_vault(actor=ctx.actor, vault=vault, name=form.cleaned_data["name"])
+            return done(back)
+        except ServiceError as error:
+            refuse(form, error)
+    return ctx.ask(form, title=f"Rename {vault.name}", button="Rename", back=back)
+
+
+@page
+def first_key(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a KeyGen request for a vault that was created without one, or whose first request failed."""
+    ctx, vault = vault_desk(request, vault_id)
+    form = Holders(ctx.posted, ctx.organisation)
+    lead = "Each holder gets a share of the key, and every holder approves before it is made."
+    back = reverse("admin:vault", args=[vault.id])
+    create = _first_key(ctx, form, vault.name)
+    return ask(ctx, form, create, title=f"Make the key of {vault.name}", lead=lead, back=back)
+
+
+def _first_key(ctx: Desk, form: Holders, vault_name: str = "") -> Callable[[dict[str, Any]], TssRequest]:
+    """Return a function that creates the KeyGen request, and the vault if new, from the cleaned data."""
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        nodes_by_id = {node.pk: node for node in form.nodes}
+        return ask_for_first_key(
+            actor=ctx.actor,
+            organisation=ctx.organisation,
+            vault_name=vault_name or values["name"],
+            nodes=[nodes_by_id[node_id] for node_id in values["key_share_holders"]],
+            threshold=values["threshold"],
+        )
+
+    return create
+
+
+class NewGroup(Note, Holders):
+    """The form for a new Signing or Recovery group."""
+
+    key_share_holder_group_type = forms.ChoiceField(
+        label="What it is for",
+        choices=(
+            (GroupType.SIGNING, "to sign, beside the Main group"),
+            (GroupType.RECOVERY, "to bring the Main group back when too many of its holders are lost"),
+        ),
+        widget=forms.RadioSelect,
+        initial=GroupType.SIGNING,
+    )
+    accept_overlap = forms.BooleanField(
+        label="Its holders may be nearly those of the Main group",
+        help_text="Such a Recovery group is lost together with the Main group.",
+        required=False,
+    )
+    field_order: tuple[str, ...] = (
+        "key_share_holder_group_type",
+        "key_share_holders",
+        "threshold",
+        "accept_overlap",
+        "description",
+    )
+
+
+@page
+def new_group(request: HttpRequest, vault_id: str) -> HttpResponse:
+    """Create a group, and the request with which the Main group gives it shares of the same key."""
+    ctx, vault = vault_desk(request, vault_id)
+
+    def create(values: dict[str, Any]) -> TssRequest:
+        holders = Holders.chosen(values)
+        group = services.create_group(
+            actor=ctx.actor,
+            vault=vault,
+            type=values["key_share_holder_group_type"],
+            participants=len(holders),
+            threshold=values["threshold"],
+            holders=holders,
+        )
+        main = next(iter(groups_with_shares(vault, GroupType.MAIN)), None)
+        return create_request(
+            Wish(
+                actor=ctx.actor,
+                vault=vault,
+                type=RequestType.KEY_GEN_FROM_KEY_GROUP,
+                target_group_id=str(group.id),
+                source_group_id=str(main.id) if main else "",
+                description=values["description"],
+                accept_overlap=values["accept_overlap"],
+            )
+        )
+
+    form = NewGroup(ctx.posted, ctx.organisation)
+    lead = "The Main group gives shares of the same key to other holders, and keeps its own."
+    back = reverse("admin:vault", args=[vault.id])
+    return ask(ctx, form, create, title=f"New group of {vault.name}", lead=lead, back=back)

@@ -1,0 +1,147 @@
+"""Display labels for the API's request types, states, group types and timeline events."""
+
+import re
+from functools import lru_cache
+from itertools import chain
+
+from chains.decoders.effects import NETWORK, Pay, Text
+from tss.documents import intent_of
+from tss.models import RequestType, State, TssRequest
+from vaults.models import Group, GroupStatus, GroupType
+from wire.canonical_json import CanonicalError
+from wire.fields import WireError
+from wire.summaries.documents import short
+from wire.summaries.effects import is_clear
+
+_TYPES = {
+    RequestType.KEY_GEN: "Make the key",
+    RequestType.KEY_GEN_FROM_KEY_GROUP: "Give shares to another group",
+    RequestType.RECOVERY: "Recover the Main group",
+    RequestType.REFRESH: "Renew the shares",
+    RequestType.RESHARE: "Change the holders",
+    RequestType.SIGN: "Sign",
+    RequestType.IMPORT: "Bring a private key in",
+    RequestType.EXPORT: "Give the private key out",
+    RequestType.ROLE_CHANGE: "Change the Main group",
+    RequestType.POLICY_CHANGE: "Change the rules",
+    RequestType.ERASE: "Erase a group's shares",
+}
+_STATES = {
+    State.AWAITING_APPROVAL: "Waits for approval",
+    State.APPROVED: "Approved",
+    State.RUNNING: "Under way",
+    State.SUCCEEDED: "Done",
+    State.FAILED: "Failed",
+    State.REJECTED: "Rejected",
+    State.EXPIRED: "Expired",
+    State.CANCELLED: "Cancelled",
+    State.UNSATISFIABLE: "Overtaken",
+}
+_GROUPS = {
+    GroupType.MAIN: "Main group",
+    GroupType.SIGNING: "Signing group",
+    GroupType.RECOVERY: "Recovery group",
+}
+_GROUP_STATES = {
+    GroupStatus.NEW: "no shares yet",
+    GroupStatus.VALID: "in use",
+    GroupStatus.UNAVAILABLE: "replaced",
+}
+_EVENTS = {
+    "created": "asked for",
+    "transition": "now",
+    "approved": "approved",
+    "withdrawn": "approval taken back",
+    "refused": "node will not take part",
+    "introduced": "compared and pinned",
+    "member": "member",
+    "evidence": "evidence came",
+    "abandoned": "given up",
+    "completed_late": "completed late",
+    "ceremony_began": "attempt began",
+    "ceremony_ended": "attempt ended",
+    "round_complete": "round complete",
+    "payment_sent": "sent to its chain",
+    "payment_refused": "refused by the chain's node",
+    "payment_mined": "paid",
+    "payment_failed": "failed on its chain",
+    "set_prepared": "new share stored",
+    "set_activated": "new share in use",
+    "set_abandoned": "new share given up",
+    "set_erased": "old share erased",
+}
+TYPES, STATES = ({str(name): words for name, words in table.items()} for table in (_TYPES, _STATES))
+_GROUP_WORDS = {str(name): words for table in (_GROUPS, _GROUP_STATES) for name, words in table.items()}
+_NAMES: dict[str, str] = {**TYPES, **STATES, **_GROUP_WORDS, **_EVENTS}
+
+_GROUP = re.compile(r"\b(?:the (former ))?(Main|Signing|Recovery) group [0-9a-f]{8}\b")
+_RULES = re.compile(r" \((?:[RPNAWTDC]\d\d?(?:, )?)+\)")
+_TERMS = {
+    # Terms that are replaced inside sentences.
+    "KeyGenFromKeyGroup": "request for shares of another group",
+    "TSS request": "request",
+    "SigningGroup": "Signing group",
+    "RecoveryGroup": "Recovery group",
+    "MainGroup": "Main group",
+    "key share holder group": "group",
+    "AwaitingApproval": "waiting for approval",
+    "Unsatisfiable": "overtaken",
+    "RoleChange": "change of the Main group",
+    "PolicyChange": "change of the rules",
+    "KeyGen": "request for a key",
+    "holder(s)": "holders",
+    "source holders": "holders who give",
+    "target holders": "holders who receive",
+    "mpc_vault": "vault",
+}
+_TERM = re.compile("|".join(map(re.escape, _TERMS)))
+
+
+def name_of(term: str) -> str:
+    """Return the display label of a type, state or other single term of the API."""
+    return _NAMES.get(term, term.replace("_", " "))
+
+
+def plain(sentence: str) -> str:
+    """Replace the API's terms in a sentence with display labels, and remove rule numbers.
+
+    Use this only for the coordinator's own sentences, never for user-supplied text.
+    """
+    return _TERM.sub(lambda match: _TERMS[match[0]], _RULES.sub("", sentence))
+
+
+def named(sentence: str, request: TssRequest) -> str:
+    """Replace the vault and group ids in a request's summary with names. Load `vault` with the request."""
+    vault = f"vault {short(str(request.vault_id))}"
+    return _GROUP.sub(r"the \1\2 group", sentence.replace(vault, f"vault “{request.vault.name}”"))
+
+
+def title(request: TssRequest) -> str:
+    """Return the display title of a request. Load `target_group` with the request."""
+    if request.type == RequestType.SIGN:
+        return _signs(request.intent)
+    if request.type == RequestType.KEY_GEN_FROM_KEY_GROUP:
+        return f"Give shares to a {name_of(request.target_group.type)}"
+    if request.type == RequestType.REFRESH:
+        return f"Renew the shares of the {name_of(request.target_group.type)}"
+    if request.type == RequestType.ERASE:
+        return f"Erase the shares of a {group_name(request.target_group)}"
+    return name_of(request.type)
+
+
+def group_name(group: Group) -> str:
+    """Return the group's type as pages show it."""
+    former = group.type == GroupType.MAIN and group.status == GroupStatus.UNAVAILABLE
+    return f"{'former ' * former}{name_of(group.type)}"
+
+
+@lru_cache(maxsize=2048)
+def _signs(intent: str) -> str:
+    """Return the title of a Sign request from its intent: "Pay", "Sign a text" or "Sign"."""
+    try:
+        effects = list(chain.from_iterable(each.effects for each in intent_of(intent).readings))
+    except (CanonicalError, WireError):
+        effects = []  # The page reports separately that the documents are corrupt.
+    if all(map(is_clear, effects)) and any(isinstance(each, Pay) and each.to != NETWORK for each in effects):
+        return "Pay"
+    return "Sign a text" if effects and all(isinstance(each, Text) for each in effects) else "Sign"

@@ -1,0 +1,310 @@
+"""The template contexts of a request's page and its ceremony page."""
+
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any
+
+from quorate.audit import display_names as audit_names
+from quorate.dashboard import (
+    account_urls,
+    actions,
+    ceremony_progress,
+    diagrams,
+    failure_help,
+    fingerprints,
+    labels,
+    risk_warnings,
+    sign_details,
+    summaries,
+)
+from quorate.dashboard.permissions import Viewer
+from quorate.dashboard.replacement_links import replacing
+from quorate.dashboard.untrusted_text import neutral
+from quorate.dashboard.vote_options import deciding
+from tss.approval_cache import approvals_of
+from tss.models import OPEN_STATES, Ceremony, Decision, RequestType, SignedBy, State, TssRequest, Voter
+from tss.reports.explanation import explain
+from tss.reports.timeline import timeline
+from tss.reports.verification_documents import evidence, names_by_node
+from tss.representation import tallies_or_empty
+from tss.responses import TimelineEntry
+from tss.vote_tally import Tally, decisions_of
+from vaults.models import ApiKey
+from wire.canonical_json import CanonicalError
+from wire.fields import WireError
+from wire.required_approvals import SOURCE
+from wire.summaries.changes import MemberChange
+from wire.summaries.intent_summary import Meaning
+
+_EXPIRY = {
+    State.AWAITING_APPROVAL: "Then it expires: nothing happens, and a new request is needed.",
+    State.APPROVED: "If it has not started by then it expires and nothing happens.",
+    State.RUNNING: "It has started, so it no longer expires; the ceremony has its own deadline.",
+}
+
+_OWN_WORDS = {
+    Decision.APPROVE: "You have approved.",
+    Decision.REJECT: "You have rejected this.",
+    Decision.WITHDRAW: "You have taken your approval back.",
+}
+
+
+@dataclass(frozen=True)
+class Signature:
+    """A holder's signed decision. `key` is "node" or "passkey", depending on which key signed."""
+
+    decision: str
+    key: str
+    reason: str
+    time: datetime
+
+
+@dataclass(frozen=True)
+class Ballot:
+    """One holder's part in one vote.
+
+    `decision` is "" until the holder has decided with all required signatures. `counts` is true if the
+    holder's approval would count. `mine` is true if the viewer owns the holder.
+    """
+
+    name: str
+    node_id: str
+    decision: str
+    signatures: tuple[Signature, ...]
+    counts: bool
+    mine: bool
+
+
+@dataclass(frozen=True)
+class Meter:
+    """The progress of one vote: `have` of `need` approvals.
+
+    `side` is "source" or "target", and `type` is the type of the request.
+    """
+
+    side: str
+    have: int
+    need: int
+    ballots: tuple[Ballot, ...]
+    type: str
+
+    @property
+    def title(self) -> str:
+        if self.type == RequestType.ERASE:
+            return "Holders of the Main group"
+        if self.type == RequestType.SIGN:
+            return "Holders who may sign"
+        return "Holders who give" if self.side == SOURCE else "Holders who receive or keep"
+
+
+def live_context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
+    """Return the context of the parts of the request's page that are refreshed while it is open."""
+    explanation = explain(request)
+    names = names_by_node(request)
+    entries = timeline(request)["entries"]
+    actor_names = audit_names.of(entry.get("actor", "") for entry in entries)
+    ceremonies = list(request.ceremonies.order_by("-attempt"))
+    try:
+        summary, damage = summaries.meaning(request), ""
+    except (CanonicalError, WireError) as error:
+        summary, damage = None, str(error)
+    votes, signed = meters(viewer, request), _messages(request)
+    return {
+        "tss_request": request,
+        "meaning": summary,
+        "damage": damage,
+        "explanation": explanation,
+        "answer": failure_help.answer(request, explanation),
+        "deciding": deciding(viewer, request) if summary else None,
+        "digest_groups": fingerprints.groups(summary.digest) if summary else (),
+        "less_protection": summary is not None and any(change.alarm for change in summary.changes),
+        "vault_name": request.vault.name,
+        "acts": actions.of_request(viewer, request, unfinished=any(each.unfinished for each in signed)),
+        "meters": votes,
+        "own_word": _own_word(votes),
+        "signed_messages": signed,
+        "expiry": _EXPIRY.get(State(request.state), ""),
+        "is_open": request.state in OPEN_STATES,
+        "progress": ceremony_progress.progress(ceremonies[0]) if ceremonies else None,
+        "timeline": [_entry(entry, names | actor_names) for entry in entries],
+        "evidence": evidence(request)["evidence"],
+    }
+
+
+def _messages(request: TssRequest) -> tuple[sign_details.SignedMessage, ...]:
+    try:
+        return sign_details.messages(request)
+    except (CanonicalError, WireError):
+        return ()  # The page reports separately that the documents are corrupt.
+
+
+def context(viewer: Viewer, request: TssRequest) -> dict[str, Any]:
+    """Return the context of the whole request page.
+
+    If the stored documents are corrupt, `damage` gives the reason and the page offers no way to approve.
+    """
+    live = live_context(viewer, request)
+    summary: Meaning | None = live["meaning"]
+    return {
+        **live,
+        **(_fingerprint(summary.digest) if summary else {}),
+        "members": members(request, summary) if summary else (),
+        "note": request.description,
+        "note_warnings": neutral(request.description).warnings,
+        "asked": _asked(request, summary),
+        "risks": risk_warnings.risks(request, _uncounted(live["meters"])) if summary else (),
+        "vote_script": account_urls.script(),
+        "receipt": account_urls.receipt_of(request) if _voted_by_passkey(viewer, request) else "",
+        "machine": diagrams.state_machine(request.state),
+        "replacing": replacing(request) if summary and request.type == RequestType.SIGN else None,
+    }
+
+
+def _uncounted(meters: tuple[Meter, ...]) -> list[str]:
+    return sorted({ballot.name for meter in meters for ballot in meter.ballots if not ballot.counts})
+
+
+def _own_word(meters: tuple[Meter, ...]) -> str:
+    """Return a sentence about the viewer's decision, or "" if they made none or their holders disagree."""
+    decisions = {
+        Decision(ballot.decision)
+        for meter in meters
+        for ballot in meter.ballots
+        if ballot.mine and ballot.decision
+    }
+    return _OWN_WORDS[decisions.pop()] if len(decisions) == 1 else ""
+
+
+def _voted_by_passkey(viewer: Viewer, request: TssRequest) -> bool:
+    mine = {voter.node_id for voter in request.voters.all() if viewer.owns(voter.node)}
+    return any(row.kind == SignedBy.PASSKEY and row.node_id in mine for row in approvals_of(request))
+
+
+def live_ceremony_context(request: TssRequest) -> dict[str, Any]:
+    """Return the context of the ceremony page: the request's attempts, newest first, each with a diagram."""
+    rows = Ceremony.objects.filter(request=request).order_by("-attempt")
+    attempts = [ceremony_progress.progress(row) for row in rows]
+    explanation = explain(request)
+    return {
+        "tss_request": request,
+        "explanation": explanation,
+        "answer": failure_help.answer(request, explanation),
+        "is_open": request.state in OPEN_STATES,
+        "attempts": [(attempt, diagrams.swim_lanes(attempt)) for attempt in attempts],
+        "say": attempts[0].summary if attempts and attempts[0].running else explanation["summary"],
+    }
+
+
+def meters(viewer: Viewer, request: TssRequest) -> tuple[Meter, ...]:
+    """Return the progress of each of the request's votes. Prefetch `voters` with their owners, and
+    `approvals`.
+    """
+    decisions = decisions_of(request)
+    signatures: dict[str, list[Signature]] = {}
+    for row in sorted(approvals_of(request), key=lambda row: row.received_at):
+        signature = Signature(row.decision, row.kind, row.reason, row.received_at)
+        signatures.setdefault(row.node_id, []).append(signature)
+    voters = {voter.node_id: voter for voter in request.voters.all()}
+    mine = {node_id for node_id, voter in voters.items() if viewer.owns(voter.node)}
+
+    def ballot(node_id: str, tally: Tally) -> Ballot:
+        decision = decisions.get(node_id, "")
+        return Ballot(
+            voters[node_id].name if node_id in voters else node_id,
+            node_id,
+            decision,
+            tuple(signatures.get(node_id, ())),
+            node_id in tally.counting or decision in (Decision.REJECT, Decision.WITHDRAW),
+            node_id in mine,
+        )
+
+    return tuple(
+        Meter(
+            tally.vote.side,
+            len(tally.received),
+            tally.vote.needed,
+            tuple(ballot(node_id, tally) for node_id in tally.vote.node_ids),
+            request.type,
+        )
+        for tally in tallies_or_empty(request, decisions)
+    )
+
+
+@dataclass(frozen=True)
+class NamedMember(MemberChange):
+    """A member of the roster, with its fingerprint and its display name, which is not part of the intent."""
+
+    fingerprint: str
+    name: str
+
+
+def members(request: TssRequest, summary: Meaning) -> tuple[NamedMember, ...]:
+    """Return the members that the request affects, with their names and fingerprints."""
+    names = {voter.node_id: _name(voter) for voter in request.voters.all()}
+    return tuple(
+        NamedMember(
+            member.node_id,
+            member.service,
+            member.fate,
+            fingerprints.node_words(member.node_id),
+            names.get(member.node_id, ""),
+        )
+        for member in summary.members
+    )
+
+
+def _name(voter: Voter) -> str:
+    """Return the holder's name, plus the node's name if that differs, as it may after a replacement."""
+    return voter.name if voter.name == voter.node.name else f"{voter.name} (node {voter.node.name})"
+
+
+def _fingerprint(digest: str) -> dict[str, Any]:
+    """Return the context that shows a digest as hex, as words and as a QR code."""
+    return {
+        "digest": digest,
+        "digest_words": fingerprints.words(bytes.fromhex(digest)).split(),
+        "digest_qr": fingerprints.qr(digest, "QR code of the digest"),
+    }
+
+
+def _asked(request: TssRequest, summary: Meaning | None) -> dict[str, Any]:
+    """Return the context for the intent's requester: a member or service account, and its API key."""
+    if summary is None:
+        return {}
+    requester = summary.intent.requester
+    key = ApiKey.objects.filter(public_key=requester.api_key).first() if requester.api_key else None
+    member = request.requester_member
+    return {
+        "kind": requester.kind,
+        "id": requester.id,
+        "name": member.name if member else "",
+        "api_key": requester.api_key,
+        "key_name": key.name if key else "",
+        "key_revoked_at": key.revoked_at if key else None,
+    }
+
+
+def _entry(entry: TimelineEntry, names: dict[str, str]) -> dict[str, Any]:
+    """Return the context of one timeline entry. `names` maps node ids and audit log labels to names."""
+    detail = entry.get("detail", {})
+    details = [str(detail[name]) for name in ("ended", "reason") if detail.get(name)]
+    if entry["kind"] == "introduced":
+        details.append(names.get(detail["node"], detail["node"]))
+    if "round" in detail and entry["kind"] == "round_complete":
+        details.append(f"round {detail['round']}")
+    if "attempt" in detail:
+        details.append(f"attempt {detail['attempt']}")
+    if blamed := detail.get("blamed_node_ids"):
+        details.append("blamed " + ", ".join(names.get(node_id, node_id) for node_id in blamed))
+    actor = entry.get("actor", "")
+    return {
+        "time": datetime.fromtimestamp(entry["time"] / 1000, tz=UTC),
+        "what": labels.name_of(entry["kind"]),
+        "state": entry.get("state", ""),
+        "who": entry.get("name") or names.get(actor) or _SITE.get(actor.partition(":")[0], actor),
+        "words": ", ".join(details),
+    }
+
+
+# Display names for actors that have no row of their own.
+_SITE = {"system": "the site"}

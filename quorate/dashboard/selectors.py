@@ -1,0 +1,361 @@
+"""Database queries for the dashboard's pages, limited to what the viewer may see."""
+
+import uuid
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any
+
+from django.conf import settings
+from django.db.models import Count, Exists, F, Min, OuterRef, Prefetch, Q, QuerySet, Subquery
+from django.utils import timezone
+
+from quorate.audit import services as audit
+from quorate.audit.models import AuditCheckpoint, AuditRow
+from quorate.dashboard.fingerprints import node_words
+from quorate.dashboard.permissions import Viewer
+from quorate.dashboard.summaries import sentence_of
+from quorate.webhooks.models import WebhookEndpoint
+from tss.models import (
+    Approval,
+    Ceremony,
+    CeremonyState,
+    Decision,
+    ReportedSet,
+    ShareSet,
+    SignedBy,
+    State,
+    TssRequest,
+    Voter,
+)
+from tss.nodes import backup_status
+from tss.representation import tallies_or_empty
+from tss.vote_tally import Tally, decisions_of
+from vaults.models import Group, GroupType, Holder, Node, NodeKind, Vault
+from vaults.representation import online
+from vaults.selectors import groups_in_use, parse_id
+from wire.canonical_json import CanonicalError
+from wire.fields import WireError
+
+INBOX_PAGE = 25
+_MANY = 100
+
+
+@dataclass(frozen=True)
+class Waiting:
+    """A request in the inbox.
+
+    `sentence` is its summary, or "" if its documents are corrupt. `mine` are the viewer's nodes that have not
+    voted yet.
+    """
+
+    request: TssRequest
+    sentence: str
+    tallies: tuple[Tally, ...]
+    mine: tuple[Voter, ...]
+
+
+def open_votes() -> "QuerySet[Voter]":
+    """Return the voters whose vote is needed and who have not decided yet.
+
+    The requester's own source holders are excluded (R14). If a holder's card requires a passkey's signature
+    as well as the node's, an approval is complete only with both (R7).
+    """
+    signed = Approval.objects.filter(request=OuterRef("request"), node=OuterRef("node"))
+    by_node, by_passkey = (signed.filter(kind=kind) for kind in (SignedBy.NODE, SignedBy.PASSKEY))
+    node_alone = Q(node__holder_card__card__method="node")
+    decided = Exists(by_node) & (node_alone | Exists(by_passkey))
+    refused = Exists(signed.exclude(decision=Decision.APPROVE))
+    return Voter.objects.filter(Q(target=True) | Q(counts_as_source=True)).exclude(refused | decided)
+
+
+def inbox(viewer: Viewer, *, page: int = 1, size: int = INBOX_PAGE) -> tuple[list[Waiting], bool]:
+    """Return one page of the viewer's inbox, soonest expiry first, and whether there are more pages."""
+    start = (page - 1) * size
+    rows = list(_waiting(viewer).order_by("expires_at", "id")[start : start + size + 1])
+    return [_of_viewer(viewer, row) for row in rows[:size]], len(rows) > size
+
+
+def number_waiting(viewer: Viewer) -> int:
+    """Return the number of requests in the viewer's inbox, counting up to 100."""
+    return _waiting(viewer).prefetch_related(None).values("pk")[:_MANY].count()
+
+
+def _waiting(viewer: Viewer) -> "QuerySet[TssRequest]":
+    """Return the requests that await the viewer's vote, or any vote in an organisation they administer."""
+    mine = open_votes().filter(request=OuterRef("pk"), node__owner__user=viewer.user)
+    rows = TssRequest.objects.filter(state=State.AWAITING_APPROVAL)
+    if not viewer.everything:
+        rows = rows.filter(organisation__in=viewer.organisations).filter(
+            Q(organisation__in=viewer.administers) | Exists(mine)
+        )
+    voters = Voter.objects.select_related("node__owner").order_by("pk")
+    return rows.select_related("vault", "target_group").prefetch_related(
+        Prefetch("voters", voters), "approvals"
+    )
+
+
+def _of_viewer(viewer: Viewer, request: TssRequest) -> Waiting:
+    try:
+        sentence = sentence_of(request)
+    except (CanonicalError, WireError):
+        sentence = ""
+    return Waiting(request, sentence, tallies_or_empty(request), own_open_votes(viewer, request))
+
+
+def own_open_votes(viewer: Viewer, request: TssRequest) -> tuple[Voter, ...]:
+    """Return the viewer's voters that have not decided. Prefetch `voters` with owners, and `approvals`."""
+    decided = decisions_of(request)
+    return tuple(
+        voter
+        for voter in request.voters.all()
+        if (voter.target or voter.counts_as_source)
+        and voter.node_id not in decided
+        and viewer.owns(voter.node)
+    )
+
+
+def find_request(viewer: Viewer, request_id: str) -> TssRequest | None:
+    """Return the request with this id, or None if it does not exist or the viewer may not see it."""
+    voters = Voter.objects.select_related("node__owner").order_by("pk")
+    rows = TssRequest.objects.select_related("vault", "target_group", "organisation", "requester_member")
+    rows = rows.prefetch_related(Prefetch("voters", voters), "approvals")
+    return viewer.rows(rows, "organisation").filter(pk=request_id).first()
+
+
+def find_vault(viewer: Viewer, vault_id: str) -> Vault | None:
+    """Return the vault with this id, or None if it does not exist or the viewer may not see it."""
+    key = parse_id(vault_id)
+    rows = Vault.objects.select_related("organisation").prefetch_related("root_keys")
+    return None if key is None else viewer.rows(rows, "organisation").filter(pk=key).first()
+
+
+def groups_of(vault: Vault) -> list[Group]:
+    """Return the vault's groups that are not retired, Main group first, with their holders and nodes."""
+    order = {GroupType.MAIN: 0, GroupType.SIGNING: 1, GroupType.RECOVERY: 2}
+    holders = Holder.objects.select_related("node", "replacement").order_by("index")
+    rows = Group.objects.filter(vault=vault, retired_at=None).prefetch_related(Prefetch("holders", holders))
+    return sorted(rows, key=lambda group: (order[GroupType(group.type)], group.created_at, str(group.pk)))
+
+
+def newest_requests(viewer: Viewer, *, vault: Vault | None = None, limit: int = 10) -> list[TssRequest]:
+    """Return the newest requests that the viewer may see, optionally of one vault only."""
+    rows = viewer.rows(TssRequest.objects.select_related("vault", "target_group"), "organisation")
+    if vault is not None:
+        return list(rows.filter(vault=vault).order_by("-created_at", "-id")[:limit])
+    return list(newest_first(viewer, rows)[:limit])
+
+
+def newest_first(viewer: Viewer, rows: "QuerySet[TssRequest]") -> "QuerySet[TssRequest]":
+    """Order requests from newest to oldest, in a way that an index supports for this viewer."""
+    # Across all organisations the primary key's index is used, because ids start with the creation time.
+    return rows.order_by("-id") if viewer.everything else rows.order_by("-created_at", "-id")
+
+
+def under_way(viewer: Viewer, limit: int = 10) -> list[Ceremony]:
+    """Return the running ceremonies that the viewer may see, newest first."""
+    rows = viewer.rows(Ceremony.objects.filter(state=CeremonyState.OPEN), "request__organisation")
+    return list(
+        rows.select_related("request__vault", "request__target_group").order_by("-started_at")[:limit]
+    )
+
+
+def failed_lately(viewer: Viewer, limit: int = 5) -> list[TssRequest]:
+    """Return the failed requests of the last seven days that the viewer may see, newest first."""
+    rows = viewer.rows(TssRequest.objects.filter(state=State.FAILED), "organisation")
+    since = timezone.now() - timedelta(days=7)
+    rows = rows.filter(created_at__gt=since, id__gte=since.strftime("%Y%m%d%H%M%S"))
+    return list(newest_first(viewer, rows.select_related("vault", "target_group"))[:limit])
+
+
+@dataclass(frozen=True)
+class VaultLine:
+    """A row of the vault list.
+
+    `can_sign` is true if enough holders of the Main group or of a Signing group are online. `recoverable` is
+    true if a Recovery group has enough holders that are not being replaced.
+    """
+
+    vault: Vault
+    has_key: bool
+    can_sign: bool
+    recoverable: bool
+
+
+def vault_lines(viewer: Viewer, limit: int = _MANY) -> list[VaultLine]:
+    """Return the newest vaults that the viewer may see, each with its status."""
+    rows = viewer.rows(Vault.objects.all(), "organisation").order_by("-created_at", "-id")[:limit]
+    vaults = list(rows)
+    ids = [vault.pk for vault in vaults]
+    with_key = set(groups_in_use().filter(vault__in=ids).values_list("vault", flat=True))
+    signing = set(able_to_sign().filter(vault__in=ids).values_list("vault", flat=True))
+    recovery = set(able_to_recover().filter(vault__in=ids).values_list("vault", flat=True))
+    return [
+        VaultLine(
+            listed_vault, listed_vault.pk in with_key, listed_vault.pk in signing, listed_vault.pk in recovery
+        )
+        for listed_vault in vaults
+    ]
+
+
+def able_to_sign() -> "QuerySet[Group]":
+    """Return the Main and Signing groups that have enough holders online now to reach their threshold."""
+    since = timezone.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
+    present = Count("holders", filter=Q(holders__node__last_seen_at__gte=since, holders__status="Valid"))
+    rows = groups_in_use().filter(type__in=(GroupType.MAIN, GroupType.SIGNING))
+    return rows.annotate(present=present).filter(present__gte=F("threshold"))
+
+
+def able_to_recover() -> "QuerySet[Group]":
+    """Return the Recovery groups that have enough valid holders left to reach their threshold."""
+    remaining = Count("holders", filter=Q(holders__status="Valid"))
+    rows = groups_in_use().filter(type=GroupType.RECOVERY)
+    return rows.annotate(left=remaining).filter(left__gte=F("threshold"))
+
+
+@dataclass(frozen=True)
+class Health:
+    """The summary tiles at the top of the overview page.
+
+    * `recoverable` counts the vaults whose key can be restored from the backups of enough holders.
+    * `drills_overdue` counts the nodes with shares that have no recent restore test.
+    * `oldest_shares` is the creation time of the oldest share set in use.
+    * `audit_head` is the sequence and hash of the audit log's last row, and `checkpoint` is its latest signed
+      checkpoint.
+    * `endpoints` counts the webhook endpoints, and `endpoints_failing` those that are failing or were
+      disabled for failing.
+    """
+
+    vaults: int
+    can_sign: int
+    recoverable: int
+    drills_overdue: int
+    oldest_shares: datetime | None
+    waiting: int
+    nodes: int
+    nodes_online: int
+    audit_head: tuple[int, str]
+    checkpoint: AuditCheckpoint | None
+    endpoints: int
+    endpoints_failing: int
+
+
+def health(viewer: Viewer) -> Health:
+    """Return the health summary of the vaults, nodes and webhook endpoints that the viewer may see."""
+
+    def vaults(groups: "QuerySet[Group]") -> int:
+        return viewer.rows(groups, "vault__organisation").values("vault").distinct().count()
+
+    since = timezone.now() - timedelta(seconds=settings.QUORATE["NODE_ONLINE_S"])
+    sets = viewer.rows(ShareSet.objects.filter(active=True), "group__vault__organisation")
+    nodes = viewer.rows(Node.objects.all(), "organisation").aggregate(
+        all=Count("pk"), online=Count("pk", filter=Q(last_seen_at__gte=since))
+    )
+    drills = viewer.rows(backup_status.holders(), "group__vault__organisation").values_list(
+        "node", "drilled_at"
+    )
+    endpoints = viewer.rows(WebhookEndpoint.objects.all(), "organisation_id").aggregate(
+        all=Count("pk"), failing=Count("pk", filter=Q(failing_since__isnull=False) | ~Q(disabled_reason=""))
+    )
+    return Health(
+        vaults=vaults(groups_in_use()),
+        can_sign=vaults(able_to_sign()),
+        recoverable=vaults(backup_status.recoverable()),
+        drills_overdue=sum(map(backup_status.overdue, dict(drills).values())),
+        oldest_shares=sets.aggregate(oldest=Min("created_at"))["oldest"],
+        waiting=number_waiting(viewer),
+        nodes=nodes["all"],
+        nodes_online=nodes["online"],
+        audit_head=audit.head(),
+        checkpoint=AuditCheckpoint.objects.order_by("-sequence").first(),
+        endpoints=endpoints["all"],
+        endpoints_failing=endpoints["failing"],
+    )
+
+
+@dataclass(frozen=True)
+class NodeLine:
+    """A row of the node list.
+
+    `groups` is the number of groups in use in which the node holds a share. `behind` and `ahead` count the
+    groups for which the node reports an older or a newer share set than the coordinator has. `being_replaced`
+    counts the groups in which the node is being replaced, and `unsaved` those whose share is in no backup.
+    `backed_up_at` is the time of the node's newest backup, and `drilled_at` that of its last restore test.
+    """
+
+    node: Node
+    groups: int
+    behind: int
+    ahead: int
+    being_replaced: int
+    unsaved: int
+    backed_up_at: datetime | None
+    drilled_at: datetime | None
+
+    @property
+    def drill_overdue(self) -> bool:
+        return backup_status.overdue(self.drilled_at)
+
+    @property
+    def online(self) -> bool:
+        return online(self.node)
+
+    @property
+    def fingerprint(self) -> str:
+        return node_words(self.node.tss_node_id)
+
+
+def node_lines(viewer: Viewer, limit: int = 500) -> list[NodeLine]:
+    """Return the nodes of the viewer's organisations and the service signers, most recently seen first."""
+    rows = Node.objects.all()
+    if not viewer.everything:
+        rows = rows.filter(Q(organisation__in=viewer.organisations) | Q(kind=NodeKind.SERVICE))
+    rows = rows.select_related("owner", "organisation").order_by(
+        F("last_seen_at").desc(nulls_last=True), "name"
+    )
+    nodes = list(rows[:limit])
+    ids = [node.pk for node in nodes]
+    held, newest = _in_use_by(viewer, ids), backup_status.newest(ids)
+    return [_node_line(node, held[node.pk], newest.get(node.pk)) for node in nodes]
+
+
+def _in_use_by(viewer: Viewer, node_ids: Sequence[str]) -> dict[str, list[dict[str, Any]]]:
+    """Return, for each node, one row per group in use in which it holds a share, with epochs and backup
+    times.
+    """
+    rows = viewer.rows(backup_status.holders(), "group__vault__organisation").filter(node__in=node_ids)
+    reported = ReportedSet.objects.filter(group=OuterRef("group"), node=OuterRef("node")).values("epoch")
+    held: dict[str, list[dict[str, Any]]] = {node_id: [] for node_id in node_ids}
+    for row in rows.annotate(reported=Subquery(reported)).values(
+        "node", "group__epoch", "reported", "status", "backed_up_at", "drilled_at"
+    ):
+        held[row["node"]].append({**row})
+    return held
+
+
+def _node_line(node: Node, rows: list[dict[str, Any]], backed_up_at: datetime | None) -> NodeLine:
+    reported = [(row["reported"], row["group__epoch"]) for row in rows if row["reported"] is not None]
+    return NodeLine(
+        node,
+        groups=len(rows),
+        behind=sum(epoch < current_epoch for epoch, current_epoch in reported),
+        ahead=sum(epoch > current_epoch for epoch, current_epoch in reported),
+        being_replaced=sum(row["status"] == "Changed" for row in rows),
+        unsaved=sum(row["backed_up_at"] is None for row in rows),
+        backed_up_at=backed_up_at,
+        drilled_at=rows[0]["drilled_at"] if rows else None,
+    )
+
+
+def audit_rows(request: TssRequest) -> "QuerySet[AuditRow]":
+    """Return the audit log rows about a request, in the order of the chain."""
+    rows = AuditRow.objects.filter(
+        organisation_id=str(request.organisation_id), subject=f"tss_request:{request.id}"
+    )
+    return rows.order_by("sequence")
+
+
+def share_set_times(groups: Iterable[Group]) -> dict[uuid.UUID, datetime]:
+    """Map each group's id to the creation time of its active share set."""
+    sets = ShareSet.objects.filter(group__in=list(groups), active=True)
+    return dict(sets.values_list("group_id", "created_at"))

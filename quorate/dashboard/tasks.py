@@ -1,0 +1,25 @@
+"""Celery tasks for e-mails to approvers. Each task is safe to run twice or to be lost."""
+
+from celery import shared_task
+from django.conf import settings
+
+from quorate.dashboard import approver_emails
+from quorate.runtime import task_queue
+
+SEND = "dashboard.tasks.send_letter"
+
+
+@shared_task(name="dashboard.tasks.write_letters")
+def write_letters() -> None:
+    """Queue the e-mails that are due, and enqueue a send task for each unsent e-mail."""
+    if not settings.QUORATE["LETTERS"]:
+        return
+    approver_emails.write_due()
+    for letter_id in approver_emails.due():
+        task_queue.call(SEND, letter_id)
+
+
+@shared_task(name=SEND)
+def send_letter(letter_id: int) -> None:
+    """Send one queued e-mail."""
+    approver_emails.send(letter_id)

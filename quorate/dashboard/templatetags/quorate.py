@@ -1,0 +1,77 @@
+"""Template filters for untrusted text, display labels and times."""
+
+import re
+from datetime import datetime
+
+from django import template
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString, mark_safe
+
+from quorate.dashboard import labels
+from quorate.dashboard.untrusted_text import Neutral
+from quorate.dashboard.untrusted_text import neutral as neutralise
+from tss.models import TssRequest
+
+register = template.Library()
+register.filter("name_of", labels.name_of)
+_TIME = re.compile(r"(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d) UTC")
+
+
+@register.filter
+def neutral(text: str) -> SafeString:
+    """Render untrusted text: escaped, in its own writing direction, with deceptive characters marked."""
+    return pieces(neutralise(str(text)))
+
+
+@register.filter
+def pieces(text: Neutral) -> SafeString:
+    """Render text that has already been sanitised, in the same way as the `neutral` filter."""
+    runs = format_html_join(
+        "",
+        "{}",
+        (
+            (format_html("<mark>{}</mark>", piece.text) if piece.suspicious else piece.text,)
+            for piece in text.pieces
+        ),
+    )
+    return format_html("<bdi>{}</bdi>", runs)
+
+
+@register.filter
+def plain(sentence: str) -> SafeString:
+    """Render a sentence that was written for API clients in the dashboard's own terms.
+
+    The sentence may contain user-supplied names, so it is treated as untrusted text.
+    """
+    # Mark up the times in the sentence, so that they are shown in the reader's time zone.
+    # It is already escaped.
+    return mark_safe(_TIME.sub(_moment, _whole(labels.plain(str(sentence)))))  # noqa: S308
+
+
+def _moment(match: "re.Match[str]") -> str:
+    return moment(datetime.fromisoformat(f"{match[1]}+00:00"))
+
+
+@register.filter
+def named(sentence: str, request: TssRequest) -> SafeString:
+    """Render a request's summary with names instead of ids."""
+    return _whole(labels.named(sentence, request))
+
+
+def _whole(text: str) -> SafeString:
+    """Render untrusted text without truncating it, because the end of a payment's summary matters too."""
+    return pieces(neutralise(text, len(text)))
+
+
+@register.filter
+def title_of(request: TssRequest) -> str:
+    """Return the request's title. Load `target_group` with the request."""
+    return labels.title(request)
+
+
+@register.filter
+def moment(time: datetime) -> SafeString:
+    """Render a time as a <time> element, which page.js converts to the reader's time zone."""
+    return format_html(
+        '<time datetime="{}" data-moment>{} UTC</time>', time.isoformat(), f"{time:%Y-%m-%d %H:%M}"
+    )

@@ -1,0 +1,234 @@
+"""The dashboard's read-only pages. Each handles GET and shows only what the viewer may see."""
+
+from collections.abc import Callable, Mapping
+from functools import wraps
+from typing import Any
+
+from django.contrib.admin import AdminSite
+from django.core.exceptions import PermissionDenied
+from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
+from django.template.loader import render_to_string
+from django.template.response import TemplateResponse
+from django.urls import reverse
+from django.views.decorators.cache import never_cache
+from django.views.decorators.http import require_safe
+
+from quorate.dashboard import (
+    actions,
+    deposit_addresses,
+    diagrams,
+    group_page,
+    labels,
+    loss_tolerance,
+    request_search,
+    selectors,
+)
+from quorate.dashboard import request_page as requests
+from quorate.dashboard.freeze_panel import freezing
+from quorate.dashboard.onboarding import first_steps
+from quorate.dashboard.permissions import Viewer, viewer_of
+from tss.models import TssRequest
+from tss.nodes import backup_status
+from vaults.models import Vault
+from vaults.representation import exported_at
+
+_MAX_PAGE = 1000
+
+
+def page(site: AdminSite, view: Callable[..., Any]) -> Callable[..., HttpResponse]:
+    """Wrap a dashboard view: pass it the viewer, add the admin site's context, and render Http404 as a page.
+
+    The wrapped view returns either (template, context) or a complete response.
+    """
+
+    @wraps(view)
+    @require_safe
+    @never_cache
+    def show(request: HttpRequest, **arguments: str) -> HttpResponse:
+        viewer = viewer_of(request)
+        if viewer is None:  # `admin_view` has already refused such users.
+            raise PermissionDenied
+        status = 200
+        try:
+            result = view(request, viewer, **arguments)
+        except Http404 as missing:
+            status, result = 404, ("dashboard/not_found.html", {"title": "Not found", "what": str(missing)})
+        if isinstance(result, HttpResponse):
+            return result
+        template, context = result
+        return TemplateResponse(request, template, {**site.each_context(request), **context}, status=status)
+
+    return show
+
+
+Page = tuple[str, dict[str, Any]]
+
+
+def overview(request: HttpRequest) -> dict[str, Any]:
+    """Return the context that the overview page shows in addition to the model tables."""
+    viewer = viewer_of(request)
+    if viewer is None:
+        return {}
+    waiting, more = selectors.inbox(viewer, size=5)
+    return {
+        "health": selectors.health(viewer),
+        "waiting": waiting,
+        "more": more,
+        "under_way": selectors.under_way(viewer),
+        "failed": selectors.failed_lately(viewer),
+        "newest": selectors.newest_requests(viewer),
+    }
+
+
+def inbox(request: HttpRequest, viewer: Viewer) -> Page:
+    """Show one page of the requests that are waiting for approval."""
+    number = request.GET.get("page", "1")
+    # Check the length first, because `int` refuses numbers with thousands of digits.
+    if not number.isdecimal() or len(number) > 9 or not 1 <= int(number) <= _MAX_PAGE:
+        raise Http404("page")
+    waiting, more = selectors.inbox(viewer, page=int(number))
+    return "dashboard/inbox.html", {
+        "title": "Inbox",
+        "first_steps": first_steps(viewer),
+        "waiting": waiting,
+        "next": int(number) + 1 if more else None,
+        "previous": int(number) - 1,
+    }
+
+
+def request_list(request: HttpRequest, viewer: Viewer) -> Page:
+    """Show the searchable list of requests."""
+    results, query = request_search.find(viewer, request.GET), request.GET.copy()
+    query["after"] = results.next
+    return "dashboard/requests.html", {
+        "title": "Requests",
+        "found": results,
+        "older": query.urlencode() if results.next else "",
+    }
+
+
+def request_page(request: HttpRequest, viewer: Viewer, request_id: str) -> Page:
+    row = found_request(viewer, request_id)
+    live = reverse("admin:request_live", args=[row.id])
+    return "dashboard/request.html", {
+        "title": labels.title(row),
+        "live_url": live,
+        **requests.context(viewer, row),
+    }
+
+
+def request_live(request: HttpRequest, viewer: Viewer, request_id: str) -> JsonResponse:
+    """Return the current HTML of the changing parts of a request's page, for live.js."""
+    row = found_request(viewer, request_id)
+    context = requests.live_context(viewer, row)
+    parts = ("decide", "status", "messages", "meters", "timeline")
+    return _live(request, context["explanation"]["summary"], context, parts)
+
+
+def ceremony(request: HttpRequest, viewer: Viewer, request_id: str) -> Page:
+    """Show the progress of each attempt of a request's ceremony."""
+    row = found_request(viewer, request_id)
+    return "dashboard/ceremony.html", {
+        "title": "Ceremony",
+        "live_url": reverse("admin:ceremony_live", args=[row.id]),
+        **requests.live_ceremony_context(row),
+    }
+
+
+def ceremony_live(request: HttpRequest, viewer: Viewer, request_id: str) -> JsonResponse:
+    """Return the current HTML of the changing parts of a ceremony page, for live.js."""
+    row = found_request(viewer, request_id)
+    context = requests.live_ceremony_context(row)
+    return _live(request, context["say"], context, ("status", "lanes"))
+
+
+def _live(
+    request: HttpRequest, announcement: str, context: Mapping[str, Any], parts: tuple[str, ...]
+) -> JsonResponse:
+    """Render the named template parts into the JSON response that live.js polls.
+
+    `announcement` is the text for screen readers. The response's `open` tells the script whether to keep
+    polling.
+    """
+    html_parts = {
+        name: render_to_string(f"dashboard/parts/{name}.html", dict(context), request) for name in parts
+    }
+    state, is_open = context["tss_request"].state, context["is_open"]
+    return JsonResponse({"state": state, "open": is_open, "say": announcement, "parts": html_parts})
+
+
+def vaults(request: HttpRequest, viewer: Viewer) -> Page:
+    lines = selectors.vault_lines(viewer)
+    return "dashboard/vaults.html", {"title": "Vaults", "lines": lines, "acts": actions.of_vaults(viewer)}
+
+
+def vault(request: HttpRequest, viewer: Viewer, vault_id: str) -> Page:
+    """Show a vault's page. The `gone` query parameter lists the nodes that the what-if simulation removes."""
+    row = found_vault(viewer, vault_id)
+    groups = selectors.groups_of(row)
+    in_use = [group for group in groups if group.status == "Valid"]
+    gone = frozenset(request.GET.getlist("gone"))
+    holders = {group_holder.node_id: group_holder for group in in_use for group_holder in group.holders.all()}
+    times = selectors.share_set_times(groups)
+    return "dashboard/vault.html", {
+        "title": f"Vault {row.name}",
+        "vault": row,
+        "acts": actions.of_vault(viewer, row),
+        "more_acts": actions.more_of_vault(viewer, row),
+        "freezing": freezing(viewer, row),
+        "exported_at": exported_at(row),
+        "addresses": deposit_addresses.context(row, request.GET),
+        "proved_at": backup_status.proved_at(row),
+        "groups": [(group, times.get(group.pk)) for group in groups],
+        "former_groups": group_page.former_groups(row),
+        "holders": [(holder, holder.node_id in gone) for holder in holders.values()],
+        "gone": gone & set(holders),
+        "outlook": loss_tolerance.outlook(in_use, gone),
+        "limits": loss_tolerance.limits(in_use),
+        "overlap_warnings": loss_tolerance.overlap_warnings(in_use),
+        "topology": diagrams.topology(loss_tolerance.outlook(groups, gone), gone),
+        "survival": loss_tolerance.table(in_use),
+        "newest": selectors.newest_requests(viewer, vault=row),
+    }
+
+
+def group(request: HttpRequest, viewer: Viewer, vault_id: str, group_id: str) -> Page:
+    vault = found_vault(viewer, vault_id)
+    row = group_page.find(vault, group_id)
+    if row is None:
+        raise Http404("group")
+    return "dashboard/group.html", group_page.context(viewer, vault, row)
+
+
+def nodes(request: HttpRequest, viewer: Viewer) -> Page:
+    lines = selectors.node_lines(viewer)
+    max_groups = max((line.groups for line in lines), default=0)
+    return "dashboard/nodes.html", {
+        "title": "Nodes",
+        "lines": lines,
+        "most": max_groups,
+        "acts": actions.of_nodes(viewer),
+        "administers": viewer.administers,
+        "works_in": viewer.works_in,
+    }
+
+
+def states(request: HttpRequest, viewer: Viewer) -> Page:
+    """Show the diagram of the request states."""
+    return "dashboard/states.html", {"title": "States of a request", "machine": diagrams.state_machine()}
+
+
+def found_request(viewer: Viewer, request_id: str) -> TssRequest:
+    """Return the request with this id. Raises Http404 if it does not exist or the viewer may not see it."""
+    row = selectors.find_request(viewer, request_id)
+    if row is None:
+        raise Http404("request")
+    return row
+
+
+def found_vault(viewer: Viewer, vault_id: str) -> Vault:
+    """Return the vault with this id. Raises Http404 if it does not exist or the viewer may not see it."""
+    row = selectors.find_vault(viewer, vault_id)
+    if row is None:
+        raise Http404("vault")
+    return row

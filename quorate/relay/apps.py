@@ -1,0 +1,22 @@
+from typing import Any
+
+from django.apps import AppConfig
+from django.db import connections
+from django.db.models.signals import post_migrate
+
+from quorate.runtime import db_timeouts
+
+
+class RelayConfig(AppConfig):
+    name = "quorate.relay"
+    default_auto_field = "django.db.models.BigAutoField"
+
+    def ready(self) -> None:
+        # The database timeouts are set here, because a standalone relay has none of the coordinator's other
+        # apps. They are set after every `migrate`, because the role of a database that was restored elsewhere
+        # has no timeouts.
+        post_migrate.connect(_limit_role, sender=self)
+
+
+def _limit_role(*, using: str, **_: Any) -> None:
+    db_timeouts.put_on_role(connections[using])

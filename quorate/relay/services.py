@@ -1,0 +1,176 @@
+"""Services for rooms: create a room, admit parties until it is full, and store each message exactly once."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+from uuid import UUID
+
+from django.conf import settings
+from django.db import IntegrityError, transaction
+from django.db.models import F
+from django.utils import timezone
+
+from mpc.session import MAX_PARTICIPANTS
+from quorate.relay.errors import RelayError
+from quorate.relay.models import Message, Party, Room
+from quorate.runtime import pubsub
+from wire.envelope import ABORT, ROUND_MESSAGE, Envelope, EnvelopeError
+from wire.room import RoomCall, RoomNews, party_keys
+
+_PRUNED_AT_ONCE = 50
+
+
+@dataclass(frozen=True)
+class News:
+    """The result of polling a room for a party. It is truthy once it has what the party waits for."""
+
+    known: RoomNews
+    complete: bool
+
+    def __bool__(self) -> bool:
+        return self.complete
+
+
+def create_room(*, size: int) -> Room:
+    """Create a room for `size` parties, and delete some expired rooms.
+
+    Raises `RelayError` with the code bad_size.
+    """
+    if not 1 <= size <= MAX_PARTICIPANTS:
+        raise RelayError(400, "bad_size", f"a room is for 1 to {MAX_PARTICIPANTS} parties")
+    now = timezone.now()
+    expired = Room.objects.filter(expires_at__lt=now).values_list("pk", flat=True)[:_PRUNED_AT_ONCE]
+    Room.objects.filter(pk__in=list(expired)).delete()
+    return Room.objects.create(size=size, expires_at=now + timedelta(seconds=settings.QUORATE["ROOM_JOIN_S"]))
+
+
+def dedicate_room(*, room_id: UUID, size: int, purpose: str) -> None:
+    """Set the purpose of an unused room for `size` parties. The purpose can be set only once.
+
+    Raises `RelayError` with the code room_unusable.
+    """
+    unused = Room.objects.filter(pk=room_id, size=size, purpose="", expires_at__gt=timezone.now())
+    if unused.update(purpose=purpose) != 1:
+        raise RelayError(409, "room_unusable", f"this is no room for {size} parties that is still unused")
+
+
+def purpose_of(*, room_id: UUID) -> str:
+    """Return the room's purpose, or "" if none is set. Raises `RelayError` with the code unknown_room."""
+    return _open_room(room_id).purpose
+
+
+def close_room(*, room_id: UUID) -> None:
+    """Delete the room of an abandoned ceremony, and wake its parties so that they stop waiting."""
+    with transaction.atomic():
+        Room.objects.filter(pk=room_id).delete()
+        pubsub.notify([room_key(room_id)])
+
+
+def is_full(*, room_id: UUID) -> bool:
+    """Return whether all parties have joined the room."""
+    return Room.objects.filter(pk=room_id, joined=F("size")).exists()
+
+
+def visit(*, room_id: UUID, call: RoomCall) -> News:
+    """Join the party to the room if necessary, store its envelopes, and return the envelopes for it.
+
+    Raises `RelayError` with the code unknown_room, room_full or room_not_full, or with a code of `_put`.
+    """
+    room = _join(room_id, call.party)
+    if call.envelopes:
+        parties = _parties(room)
+        if len(parties) != room.size:
+            raise RelayError(409, "room_not_full", "messages are taken once all parties have joined")
+        for data in call.envelopes:
+            _put(room, parties, call.party, data)
+    return read(room_id=room_id, call=call)
+
+
+def read(*, room_id: UUID, call: RoomCall) -> News:
+    """Return the room's parties, and the envelopes of the requested round for a party that has joined.
+
+    Raises `RelayError` with the code unknown_room.
+    """
+    room = _open_room(room_id)
+    parties = _parties(room)
+    if len(parties) != room.size or call.round < 0:
+        return News(RoomNews(room.size, parties, ()), complete=len(parties) == room.size)
+    position = parties.index(call.party) + 1
+    for_party = Message.objects.filter(room=room, recipient__in=(0, position)).exclude(sender=position)
+    envelopes = [
+        bytes(message.envelope) for message in for_party.filter(type=ROUND_MESSAGE, round=call.round)
+    ]
+    # Only one ABORT per sender is returned, so that a flood of them cannot hide the other messages.
+    aborts = {message.sender: bytes(message.envelope) for message in for_party.filter(type=ABORT)}
+    complete = len(envelopes) >= room.size - 1 or bool(aborts)
+    return News(RoomNews(room.size, parties, (*envelopes, *aborts.values())), complete=complete)
+
+
+def room_key(room_id: UUID) -> str:
+    """Return the key on which a room's changes are announced (`quorate.runtime.pubsub`)."""
+    return f"room:{room_id}"
+
+
+def _open_room(room_id: UUID) -> Room:
+    room = Room.objects.filter(pk=room_id, expires_at__gt=timezone.now()).first()
+    if room is None:
+        raise RelayError(404, "unknown_room", "there is no such room, or it has expired")
+    return room
+
+
+def _join(room_id: UUID, name: str) -> Room:
+    """Add the party `name` to the room unless it has already joined, and return the room."""
+    room = _open_room(room_id)
+    if Party.objects.filter(room=room, name=name).exists():
+        return room
+    rooms = Room.objects.filter(pk=room_id)
+    try:
+        with transaction.atomic():
+            # This compare-and-swap ensures that only one party gets the last place.
+            if not rooms.filter(joined__lt=F("size")).update(joined=F("joined") + 1):
+                raise RelayError(409, "room_full", f"all {room.size} places of this room are taken")
+            Party.objects.create(room=room, name=name)
+            # A full room lives longer, so that a party that crashes can still fetch the messages that it
+            # missed.
+            expires_at = timezone.now() + timedelta(seconds=settings.QUORATE["ROOM_KEPT_S"])
+            if rooms.filter(joined=F("size")).update(expires_at=expires_at):
+                pubsub.notify([room_key(room_id)])
+    except IntegrityError:
+        pass  # The same party joined in a concurrent request.
+    return room
+
+
+def _put(room: Room, parties: tuple[str, ...], name: str, data: bytes) -> None:
+    """Verify an envelope and store it in its slot. Storing the same bytes again changes nothing.
+
+    Raises `RelayError` with the code bad_envelope, foreign_sender, bad_signature, slot_taken or
+    room_overflows.
+    """
+    try:
+        envelope = Envelope.parse(data)
+    except EnvelopeError as error:
+        raise RelayError(400, "bad_envelope", str(error)) from None
+    if envelope.sender != parties.index(name) + 1 or envelope.recipient > room.size:
+        raise RelayError(400, "foreign_sender", "a party sends its own messages, to parties of its room")
+    # Only envelopes with a valid signature are stored, so a cheating party has signed the evidence (R22).
+    if not envelope.verify(party_keys(name)[0]):
+        raise RelayError(400, "bad_signature", "the envelope is not signed by this party")
+    kind, round, sender, recipient = envelope.slot
+    slot = {"type": kind, "round": round, "sender": sender, "recipient": recipient}
+    try:
+        with transaction.atomic():
+            Message.objects.create(room=room, **slot, envelope=data)
+            max_stored_bytes = settings.QUORATE["ROOM_BYTES"] - len(data)
+            rooms = Room.objects.filter(pk=room.pk, stored_bytes__lte=max_stored_bytes)
+            if not rooms.update(stored_bytes=F("stored_bytes") + len(data)):
+                raise RelayError(413, "room_overflows", "this room takes no more bytes")
+            pubsub.notify([room_key(room.pk)])
+    except IntegrityError:
+        if bytes(Message.objects.get(room=room, **slot).envelope) != data:
+            raise RelayError(
+                409, "slot_taken", "this slot holds another message: a room is for one ceremony"
+            ) from None
+
+
+def _parties(room: Room) -> tuple[str, ...]:
+    # The ids are sorted in Python, because databases collate text differently.
+    return tuple(sorted(Party.objects.filter(room=room).values_list("name", flat=True)))

@@ -1,0 +1,106 @@
+"""The relay's HTTP views. They are async, so that a party's long poll does not occupy a thread."""
+
+import hmac
+import logging
+import uuid
+from collections.abc import Callable, Coroutine
+from functools import wraps
+from typing import Any, TypeAlias
+
+from django.conf import settings
+from django.http import HttpRequest, HttpResponse, JsonResponse
+from django.views.decorators.csrf import csrf_exempt
+
+from quorate.relay import services
+from quorate.relay.errors import RelayError
+from quorate.runtime import long_poll, pubsub, rate_limiter
+from quorate.runtime.thread_pool import in_thread
+from wire.canonical_json import CanonicalError, Json, parse_json
+from wire.fields import Fields, WireError
+from wire.room import RoomCall
+
+logger = logging.getLogger(__name__)
+
+Answer: TypeAlias = Coroutine[Any, Any, dict[str, Json]]
+
+
+def _view(handler: Callable[..., Answer]) -> Callable[..., Coroutine[Any, Any, HttpResponse]]:
+    """Wrap a handler as a POST view that returns JSON, and reports errors in the format of the node API."""
+
+    @wraps(handler)
+    async def view(request: HttpRequest, **ids: uuid.UUID) -> HttpResponse:
+        try:
+            if request.method != "POST":
+                raise RelayError(405, "method_unsupported", "only POST is supported here")
+            return JsonResponse(await handler(request, **ids))
+        except (CanonicalError, WireError) as error:
+            failure = RelayError(400, "malformed", str(error))
+        except RelayError as error:
+            failure = error
+        error_id = uuid.uuid4().hex
+        logger.info("room call refused: %s %s (%s)", failure.code, failure.message, error_id)
+        body = {"error_code": failure.code, "error_message": failure.message, "error_id": error_id}
+        return JsonResponse(body, status=failure.status)
+
+    return csrf_exempt(view)
+
+
+@_view
+async def create_room(request: HttpRequest) -> dict[str, Json]:
+    """Create a room. The request must carry the relay's token."""
+    _authorise(request)
+    await _count("rooms", settings.QUORATE["ROOM_RATE"])
+    fields = Fields(_body(request), "body")
+    size = fields.integer("size", low=1)
+    fields.end()
+    room = await in_thread(lambda: services.create_room(size=size))
+    return {"room_id": str(room.pk), "expires_at": int(room.expires_at.timestamp() * 1000)}
+
+
+@_view
+async def visit(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
+    """Join a party to a room, store its envelopes, and long-poll for the others' (`wire.room`)."""
+    room_request = RoomCall.entering(str(room_id), _body(request))
+    key = services.room_key(room_id)
+    await _count(f"{key}:{room_request.party}", settings.QUORATE["ROOM_CALL_RATE"])
+    # Subscribe before reading the rows, so that no notification is missed in between.
+    async with pubsub.subscribe(key) as subscription:
+        result = await long_poll.wait(
+            await in_thread(lambda: services.visit(room_id=room_id, call=room_request)),
+            lambda: services.read(room_id=room_id, call=room_request),
+            caller=f"{key}:{room_request.party}",
+            doorbell=subscription,
+            wait_ms=room_request.wait_ms,
+        )
+    return result.known.to_json()
+
+
+@_view
+async def purpose(request: HttpRequest, room_id: uuid.UUID) -> dict[str, Json]:
+    """Return a room's purpose, which a party checks before it joins. The room's id is enough to ask."""
+    await _count(services.room_key(room_id), settings.QUORATE["ROOM_CALL_RATE"])
+    return {"purpose": await in_thread(lambda: services.purpose_of(room_id=room_id))}
+
+
+async def health(request: HttpRequest) -> HttpResponse:
+    """Return 200 as a liveness check."""
+    return HttpResponse("ok\n", content_type="text/plain")
+
+
+def _authorise(request: HttpRequest) -> None:
+    token = settings.QUORATE["RELAY_TOKEN"]
+    authorization = request.headers.get("Authorization", "")
+    if not token:
+        raise RelayError(403, "rooms_not_offered", "this relay has no RELAY_TOKEN: it makes no rooms by HTTP")
+    if not hmac.compare_digest(authorization.encode(), f"Bearer {token}".encode()):
+        raise RelayError(401, "bad_token", "making a room needs the relay's token")
+
+
+async def _count(name: str, per_second: int) -> None:
+    seconds = await in_thread(lambda: rate_limiter.take(name, per_second=per_second, burst=10 * per_second))
+    if seconds:
+        raise RelayError(429, "too_many_calls", f"wait {seconds} s")
+
+
+def _body(request: HttpRequest) -> Json:
+    return parse_json(request.body, max_bytes=settings.MAX_BODY_BYTES)

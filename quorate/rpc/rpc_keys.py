@@ -1,0 +1,136 @@
+"""Creation, revocation, authentication and rate limiting of RPC keys."""
+
+import secrets
+import uuid
+from base64 import b64decode
+from dataclasses import dataclass, field
+from datetime import datetime
+from hashlib import sha256
+from hmac import compare_digest
+from urllib.parse import urlsplit
+
+from django.conf import settings
+from django.db import transaction
+from django.utils import timezone
+
+from quorate.rpc.errors import FORBIDDEN, RpcError
+from quorate.rpc.models import RpcKey
+from quorate.runtime import rate_limiter
+from vaults.actors import Actor
+from vaults.errors import invalid, wrong_state
+from vaults.models import Member, Role, Vault
+from vaults.text_validation import read_name
+
+_SECRET_BYTES = 32
+
+
+@dataclass(frozen=True)
+class MadeKey:
+    """A newly created RPC key with its `secret`, which is shown once and never stored."""
+
+    key: RpcKey
+    secret: str = field(repr=False)
+
+    @property
+    def token(self) -> str:
+        """Return the credential in the form that clients send: KEY:SECRET."""
+        return f"{self.key.id}:{self.secret}"
+
+    def url(self, chain_id: int) -> str:
+        """Return the RPC URL for this chain, with the credential in it, to configure in a client."""
+        base_url = urlsplit(settings.QUORATE["SITE_URL"])
+        return f"{base_url.scheme}://{self.token}@{base_url.netloc}/rpc/{self.key.vault_id}/{chain_id}"
+
+
+def make_key(
+    *, actor: Actor, vault: Vault, name: str, owner: Member | None = None, expires_at: datetime | None = None
+) -> MadeKey:
+    """Create an RPC key. Raises `ServiceError` 2006 for an invalid name, owner or expiry.
+
+    `owner` defaults to the acting member, or else to the organisation's first active administrator. A key has
+    no owner only if the organisation has no such person.
+    """
+    name, secret = read_name(name, field="name", max_length=30), secrets.token_hex(_SECRET_BYTES)
+    owner = owner or actor.member or _first_administrator(vault)
+    if owner is not None and (owner.organisation_id != vault.organisation_id or not owner.user.is_active):
+        raise invalid("owner", f"{owner.name} is not an active member of the vault's organisation")
+    if expires_at is not None and expires_at <= timezone.now():
+        raise invalid("expires_at", "must be in the future")
+    with transaction.atomic():
+        key = RpcKey.objects.create(
+            vault=vault, name=name, secret_hash=_hash(secret), owner=owner, expires_at=expires_at
+        )
+        detail = {
+            "name": name,
+            "vault": str(vault.id),
+            "owner": str(owner.id) if owner else "",
+            "expires_at": expires_at.isoformat() if expires_at else "",
+        }
+        actor.did("rpc_key.granted", _subject(key), detail, vault.organisation_id)
+    return MadeKey(key, secret)
+
+
+def _first_administrator(vault: Vault) -> Member | None:
+    active = Member.objects.filter(organisation=vault.organisation_id, role=Role.ADMIN, user__is_active=True)
+    return active.order_by("created_at").first()
+
+
+def revoke_key(*, actor: Actor, key: RpcKey) -> None:
+    """Revoke an RPC key at once. Raises `ServiceError` 2029 if it is already revoked."""
+    with transaction.atomic():
+        if not RpcKey.objects.filter(pk=key.pk, revoked_at=None).update(revoked_at=timezone.now()):
+            raise wrong_state("the key is revoked already")
+        actor.did("rpc_key.revoked", _subject(key), {"name": key.name}, key.vault.organisation_id)
+
+
+def basic(authorization: str) -> str:
+    """Return the credential in an HTTP Basic Authorization header, or "" if there is none."""
+    scheme, _, text = authorization.partition(" ")
+    try:
+        return b64decode(text, validate=True).decode() if scheme.lower() == "basic" else ""
+    except ValueError:
+        return ""
+
+
+def key_of(token: str, vault_id: uuid.UUID, usage_hint: str) -> RpcKey:
+    """Return the vault's RPC key for `token`. Raises `RpcError` unless the key is valid and usable.
+
+    `usage_hint` tells the client in the error message where the token belongs.
+    """
+    name, _, secret = token.partition(":")
+    try:
+        key_id = uuid.UUID(name)
+    except ValueError:
+        raise RpcError(FORBIDDEN, f"A key is missing: {usage_hint}") from None
+    rows = RpcKey.objects.select_related("vault__organisation", "owner__user")
+    key = rows.filter(pk=key_id, vault=vault_id).first()
+    # The hash is compared even for an unknown key, so that timing does not reveal which keys exist.
+    secret_matches = compare_digest(key.secret_hash if key else "", _hash(secret))
+    if key is None or not secret_matches or key.revoked_at is not None:
+        raise RpcError(FORBIDDEN, "The key is unknown, revoked or of another vault.")
+    if key.expires_at is not None and key.expires_at <= timezone.now():
+        raise RpcError(FORBIDDEN, "The key has expired: ask an administrator for a new one.")
+    if key.owner is not None and not key.owner.user.is_active:
+        raise RpcError(FORBIDDEN, "The account of the key's owner is disabled: ask for a new key.")
+    return key
+
+
+def seconds_to_wait(key: RpcKey) -> int:
+    """Count one request against the key's rate limit, and return the seconds to wait, or 0.
+
+    The limit is the same as for API keys.
+    """
+    per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
+    return rate_limiter.take(f"rpc:{key.id}", per_second=per_second, burst=burst)
+
+
+def actor_of(key: RpcKey) -> Actor:
+    return Actor(_subject(key), key.vault.organisation)
+
+
+def _subject(key: RpcKey) -> str:
+    return f"rpc_key:{key.id}"
+
+
+def _hash(secret: str) -> str:
+    return sha256(secret.encode()).hexdigest()

@@ -1,0 +1,295 @@
+"""Submission of RPC requests as Sign requests, and their results.
+
+Identical RPC requests are deduplicated into one Sign request, so a client that retries pays only once.
+"""
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import timedelta
+from hashlib import sha256
+from typing import Any
+
+from django.conf import settings
+from django.db import IntegrityError, transaction
+from django.db.models import Q
+from django.utils import timezone
+
+from chains.schemes import ECDSA
+from quorate.rpc import broadcast, rpc_keys, transactions
+from quorate.rpc.errors import FORBIDDEN, REJECTED, WAITS, RpcError, of_service
+from quorate.rpc.models import Asked, RpcKey
+from quorate.rpc.provider import Away, Chain
+from tss.builders import Wish
+from tss.documents import intent_of
+from tss.models import OPEN_STATES, RequestType, State
+from tss.representation import request_url
+from tss.services import create_request, retry_request
+from vaults.api import denial_audit
+from vaults.errors import ServiceError
+from wire.conflict_keys import payments
+from wire.sign_batch import EVM, Batch, Payload
+from wire.summaries import transaction_expiry
+
+_AGAIN = "then run the same command again; it pays once."
+
+
+@dataclass(frozen=True)
+class Call:
+    """The context of an RPC request: the RPC key, which determines the vault, and the chain in the URL.
+
+    `Call.marker` is the Idempotency-Key header, with which a client distinguishes otherwise identical
+    payments.
+    """
+
+    key: RpcKey
+    chain_id: int
+    marker: str = ""
+
+    @property
+    def place(self) -> str:
+        """Return the request's URL path for the audit log. The path for Solana has no chain id."""
+        vault = self.key.vault_id
+        return f"/rpc/{vault}/{self.chain_id}" if self.chain_id else f"/v1/transit/sign/{vault}"
+
+    def hash(self, *parts: Any) -> str:
+        """Return the hash by which identical requests are recognized. `parts` describe the request."""
+        text = json.dumps([self.chain_id, self.marker, *parts], sort_keys=True)
+        return sha256(text.encode()).hexdigest()
+
+
+def pay(context: Call, params: Mapping[str, Any]) -> Asked:
+    """Request a payment that the coordinator broadcasts (eth_sendTransaction). Raises `RpcError`.
+
+    If an identical request is still open, its record is returned instead of a new one.
+    """
+    requested = transactions.read(params, context.chain_id)
+    sender = transactions.account(context.key.vault, requested.sender)
+    call_hash = context.hash("pay", sender.address, requested.to.hex(), requested.value, requested.data.hex())
+    _free_nonces(context)
+    if duplicate := _open(context, call_hash):
+        return duplicate
+    batch = _filled(context, requested, sender)
+    return _make(context, call_hash, batch, chain_id=context.chain_id, sender=sender.address, waits=True)
+
+
+def sign_payment(context: Call, params: Mapping[str, Any]) -> Asked:
+    """Request the signature of a payment that the client broadcasts itself (eth_signTransaction).
+
+    The client's nonce is used if it gives one. Identical requests are deduplicated as in `pay`.
+    """
+    requested = transactions.read(params, context.chain_id)
+    sender = transactions.account(context.key.vault, requested.sender)
+    nonce = transactions.number(params, "nonce")
+    parts = sender.address, requested.to.hex(), requested.value, requested.data.hex(), nonce
+    call_hash = context.hash("sign a payment", *parts)
+    duplicate = _open(context, call_hash)
+    if duplicate and nonce is None and _is_used(duplicate, sender.address):
+        _close(duplicate)
+        duplicate = None
+    return duplicate or _make(context, call_hash, _filled(context, requested, sender, nonce))
+
+
+def _is_used(submission: Asked, sender: str) -> bool:
+    """Return whether the signed payment's nonce is mined, so that a repeated request means a new payment."""
+    if submission.request.state != State.SUCCEEDED:
+        return False
+    ((_, signed, _),) = payments(intent_of(submission.request.intent))
+    chain = Chain(signed.chain_id or 0)
+    return signed.nonce < chain.number("eth_getTransactionCount", sender, "latest")
+
+
+def sign(context: Call, batch: Batch) -> Asked:
+    """Request the signature of a message, or return the record of an identical open request.
+
+    Raises `RpcError` for a message that needs blind signing.
+    """
+    if batch.opaque:
+        raise RpcError(
+            FORBIDDEN,
+            f"This is {batch.opaque[0]}: nobody could read what it stands for. Ask for the signature of that"
+            " itself; a transaction of a Safe is typed data (eth_signTypedData_v4).",
+        )
+    call_hash = context.hash("sign", batch.to_json())
+    return _open(context, call_hash) or _make(context, call_hash, batch)
+
+
+def _filled(
+    context: Call, requested: transactions.Payment, sender: transactions.Account, nonce: int | None = None
+) -> Batch:
+    """Complete a payment with its nonce, gas and fees, and return the batch that signs it.
+
+    If `nonce` is None, the account's next nonce is used, and no other payment may be waiting for it.
+    """
+    if nonce is None:
+        _leave_failed(context, sender.address)
+        _check_nobody_waits(context, sender.address)
+    # The RPC provider is queried outside any database transaction, because it may take seconds.
+    message = transactions.fill(requested, sender.address, Chain(context.chain_id), nonce).encode()
+    return Batch(ECDSA, "", (), (Payload(EVM, message, sender.path),))
+
+
+def _open(context: Call, call_hash: str) -> Asked | None:
+    """Return the record of an identical earlier request that this request should join, or None."""
+    # A finished request is remembered only as long as an Idempotency-Key, so that a monthly payment does not
+    # count as a retry.
+    cutoff = timezone.now() - timedelta(seconds=settings.QUORATE["IDEMPOTENCY_S"])
+    candidates = Asked.objects.filter(vault=context.key.vault, call_hash=call_hash, closed_at=None)
+    ended = candidates.filter(waits=False).exclude(request__state__in=OPEN_STATES)
+    ended.filter(Q(sent_at__lt=cutoff) | Q(sent_at=None, request__updated_at__lt=cutoff)).update(
+        closed_at=timezone.now()
+    )
+    submission = candidates.select_related("request").first()
+    return submission if submission and _goes_on(context, submission) else None
+
+
+def _goes_on(context: Call, submission: Asked) -> bool:
+    """Return whether this request may join `submission`, and retry its Sign request if that has failed.
+
+    A failed Sign request is already approved, so the nodes only try to sign it again.
+    """
+    if submission.request.state != State.FAILED or not submission.request.retryable:
+        return True
+    try:
+        retry_request(actor=rpc_keys.actor_of(context.key), request=submission.request)
+    except ServiceError:
+        submission.request.refresh_from_db()
+        # An identical concurrent request may already have retried it.
+        if submission.request.state == State.FAILED:
+            _close(submission)
+            return False
+    return True
+
+
+def _free_nonces(context: Call) -> None:
+    """Release the nonces of the vault's payments that will never be signed."""
+    waiting = Asked.objects.filter(vault=context.key.vault, waits=True)
+    waiting.exclude(request__state__in=(*OPEN_STATES, State.FAILED, State.SUCCEEDED)).update(waits=False)
+    waiting.filter(request__state=State.FAILED, request__retryable=False).update(waits=False)
+
+
+def _leave_failed(context: Call, sender: str) -> None:
+    """Close the sender's failed payments, so that they block no other payment and are never broadcast."""
+    failed = Asked.objects.filter(
+        vault=context.key.vault, chain_id=context.chain_id, sender=sender, waits=True
+    )
+    failed.filter(request__state=State.FAILED).update(waits=False, closed_at=timezone.now())
+
+
+def _check_nobody_waits(context: Call, sender: str) -> None:
+    """Raise `RpcError` if another payment of the sender may still take the next nonce.
+
+    If that payment were rejected, it would leave a nonce gap that blocks all later payments.
+    """
+    waiting = Asked.objects.filter(
+        vault=context.key.vault, chain_id=context.chain_id, sender=sender, waits=True
+    )
+    if first := waiting.select_related("request").first():
+        raise _waits(first, f"Another payment of {sender} comes first")
+
+
+def _make(context: Call, call_hash: str, batch: Batch, **fields: Any) -> Asked:
+    """Create the Sign request for `batch` and its record. `fields` are additional fields of the record."""
+    vault = context.key.vault
+    params = Wish(
+        actor=rpc_keys.actor_of(context.key),
+        vault=vault,
+        type=RequestType.SIGN,
+        target_group_id="",
+        description=f"Asked for with the key of {context.key.name}",
+        batch=batch,
+    )
+    try:
+        with transaction.atomic():
+            return Asked.objects.create(
+                vault=vault, request=create_request(params), call_hash=call_hash, **fields
+            )
+    except ServiceError as error:
+        if denial_audit.is_denial(error):
+            denial_audit.write(params.actor, f"POST {context.place}", error)
+        raise of_service(error) from None
+    except IntegrityError:
+        # An identical request, or another payment from the same account, won the race.
+        if duplicate := _open(context, call_hash):
+            return duplicate
+        _check_nobody_waits(context, fields.get("sender", ""))
+        raise
+
+
+def is_signed(submission: Asked) -> bool:
+    """Return whether the Sign request has succeeded. Raises `RpcError` if it never will."""
+    submission.refresh_from_db()
+    request = submission.request
+    if request.state in OPEN_STATES or request.retryable:
+        return False
+    if request.state == State.SUCCEEDED:
+        return True
+    # The failure is reported only once. Running the same command again creates a new request.
+    _close(submission)
+    if request.state == State.REJECTED:
+        raise RpcError(REJECTED, f"User denied: request {request.id} was rejected. {request_url(request)}")
+    raise RpcError(
+        FORBIDDEN, f"Request {request.id} is {request.state}: {request.state_reason}. {request_url(request)}"
+    )
+
+
+def outcome(submission: Asked) -> str | None:
+    """Return a payment's transaction hash or the signed data, or None while the result is pending.
+
+    A signed payment is broadcast if that has not happened yet. Raises `RpcError` if the request has failed
+    for good.
+    """
+    if not is_signed(submission):
+        return None
+    if not submission.chain_id:
+        (signed_hex,) = broadcast.signed(submission).values()
+        return f"0x{signed_hex}"
+    try:
+        if not submission.sent_at and not submission.error:
+            broadcast.send(submission)
+        sent = broadcast.taken(submission)
+    except Away:
+        return None
+    if submission.error:
+        _close(submission)
+        raise RpcError(FORBIDDEN, f"The chain's node refuses the signed payment: {submission.error}")
+    if not broadcast.pays_the_same(submission, sent):
+        _close(submission)
+        raise RpcError(REJECTED, f"User denied: it was called off by request {sent.request_id}.")
+    return sent.transaction_hash
+
+
+def still_waits(submission: Asked) -> RpcError:
+    """Return the error that tells a client that its request is still pending, and what to do next."""
+    request = submission.request
+    if request.state == State.SUCCEEDED:
+        return RpcError(WAITS, f"Signed, but the chain's node does not answer: wait, {_AGAIN}")
+    if request.state == State.AWAITING_APPROVAL:
+        return _waits(submission, "Waits for approval")
+    why = f"could not sign it ({request.state_reason})" if request.state == State.FAILED else "are at it"
+    text = f"Request {request.id} is approved, and the holders' nodes {why}: see that they run, {_AGAIN}"
+    return RpcError(WAITS, f"{text} {request_url(request)}")
+
+
+def _waits(submission: Asked, reason: str) -> RpcError:
+    request = submission.request
+    batch = intent_of(request.intent).sign
+    notes = [*transaction_expiry.notes(batch)] if batch else []
+    advice = (
+        "Make it with one, then ask again." if transaction_expiry.LAPSES in notes else f"Approve it, {_AGAIN}"
+    )
+    return RpcError(
+        WAITS, " ".join([f"{reason}: request {request.id}.", *notes, advice, request_url(request)])
+    )
+
+
+def learnt(context: Call, transaction_hash: str) -> None:
+    """Close a payment whose receipt a client has seen, so that an identical request is a new payment."""
+    sent = Asked.objects.filter(vault=context.key.vault, transaction_hash=transaction_hash.lower())
+    for submission in sent.select_related("request"):
+        for original in broadcast.origins(submission):
+            _close(original)
+
+
+def _close(submission: Asked) -> None:
+    Asked.objects.filter(pk=submission.pk, closed_at=None).update(closed_at=timezone.now(), waits=False)

@@ -1,0 +1,65 @@
+"""A coalescer that combines concurrent async calls into one batch, which runs in a worker thread."""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from typing import Generic, TypeVar
+from weakref import WeakKeyDictionary
+
+from quorate.runtime.thread_pool import in_thread
+
+T = TypeVar("T")
+R = TypeVar("R")
+
+
+class _Queue(Generic[T, R]):
+    """The calls that are waiting on one event loop, and the task that processes them."""
+
+    def __init__(self) -> None:
+        self.waiting: list[tuple[T, asyncio.Future[R]]] = []
+        self.worker: asyncio.Task[None] | None = None
+
+
+class Combined(Generic[T, R]):
+    """An async callable that collects the calls that arrive during one batch and runs them as the next batch.
+
+    `work` takes up to `limit` items and returns one result for each. A result that is an exception is raised
+    to the caller of that item only.
+    """
+
+    def __init__(self, work: Callable[[Sequence[T]], Sequence[R | Exception]], limit: int = 64) -> None:
+        self._work = work
+        self._limit = limit
+        self._queues: WeakKeyDictionary[asyncio.AbstractEventLoop, _Queue[T, R]] = WeakKeyDictionary()
+
+    async def __call__(self, item: T) -> R:
+        loop = asyncio.get_running_loop()
+        queue = self._queues.setdefault(loop, _Queue())
+        future: asyncio.Future[R] = loop.create_future()
+        queue.waiting.append((item, future))
+        if queue.worker is None or queue.worker.done():
+            queue.worker = loop.create_task(self._go_on(queue))
+        return await future
+
+    async def _go_on(self, queue: _Queue[T, R]) -> None:
+        """Run batches until no call is waiting, and give each caller its result."""
+        while queue.waiting:
+            batch, queue.waiting = queue.waiting[: self._limit], queue.waiting[self._limit :]
+            items = [item for item, _ in batch]
+            results = await in_thread(lambda items=items: self._answers(items))  # type: ignore[misc]
+            for (_, future), result in zip(batch, results, strict=True):
+                if future.done():
+                    continue  # the caller was cancelled
+                if isinstance(result, BaseException):
+                    future.set_exception(result)
+                else:
+                    future.set_result(result)
+
+    def _answers(self, items: Sequence[T]) -> Sequence[R | BaseException]:
+        """Return one result or exception for each item."""
+        try:
+            return self._work(items)
+        except BaseException as error:  # noqa: BLE001 - the exception is passed to the caller
+            if len(items) == 1:
+                return [error]
+            # One item may have failed the whole batch, so each item is retried alone.
+            return [self._answers([item])[0] for item in items]

@@ -1,0 +1,45 @@
+"""Graceful shutdown: a flag that ends long polls and streams, because the server waits for them before it
+exits.
+"""
+
+import asyncio
+import signal
+import threading
+from types import FrameType
+
+from quorate.runtime import pubsub
+
+_told = threading.Event()
+
+
+def told() -> bool:
+    """Return whether this process has received SIGTERM or SIGINT."""
+    return _told.is_set()
+
+
+def watch() -> None:
+    """Wrap the server's SIGTERM and SIGINT handlers. Call this in its event loop, after it has installed
+    them.
+    """
+    loop = asyncio.get_running_loop()
+    if threading.current_thread() is not threading.main_thread():
+        return  # another program embeds the server and handles signals itself
+
+    for number in (signal.SIGTERM, signal.SIGINT):
+        handle = signal.getsignal(number)
+        if not callable(handle):
+            continue
+
+        def stop(signum: int, frame: FrameType | None, handle: object = handle) -> None:
+            # Defer this to the event loop, because the signal may have interrupted code that holds the
+            # pub/sub lock.
+            loop.call_soon_threadsafe(_begin)
+            if callable(handle):
+                handle(signum, frame)
+
+        signal.signal(number, stop)
+
+
+def _begin() -> None:
+    _told.set()
+    pubsub.ring_everybody()

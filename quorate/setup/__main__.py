@@ -1,0 +1,342 @@
+"""The command line and main steps of `quorate setup`, which installs a production coordinator.
+
+All checks run before anything is changed. Every step detects the results of an earlier run, so the command is
+safe to repeat.
+"""
+
+import os
+import secrets
+import shutil
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import click
+
+import product
+from quorate.setup import database, environment_file, preflight, proxies, smoke_test, systemd_units
+from quorate.setup.environment_file import EnvironmentFileError
+from quorate.setup.errors import SetupError
+
+
+def _quorate() -> str:
+    """Return the `quorate` command as users must type it here, with its folder if it is not on PATH."""
+    program, *rest = product.command_line("web")[:-1]
+    on_path = shutil.which(Path(program).name)
+    is_on_path = on_path is not None and Path(on_path).resolve() == Path(program).resolve()
+    return " ".join((Path(program).name if is_on_path else program, *rest))
+
+
+_QUORATE = _quorate()
+_HEADER = f"""\
+# The site's settings and secrets, for web, worker, beat and `{_QUORATE} manage`.
+# Back SECRET_KEY and RESPONSE_SIGNING_KEY up elsewhere. What else may stand here: docs/settings.md.
+"""
+
+
+@dataclass(frozen=True)
+class Wishes:
+    """The command-line options. An option that was not given is empty or None."""
+
+    url: str
+    organisation: str
+    admin: str
+    holders: tuple[str, ...]
+    database_name: str
+    redis: str
+    port: int | None
+    environment: Path
+    units: Path
+    caddy: Path | None
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The validated settings that setup will apply.
+
+    `values` holds the variables for the environment file. `database` is None if the coordinator's database
+    already exists.
+    """
+
+    values: dict[str, str]
+    url: str
+    organisation: str
+    admin: str
+    port: int
+    database: database.Plan | None
+
+
+@click.command(context_settings={"help_option_names": ["-h", "--help"]})
+@click.option("--url", default="", help="Where people, nodes and programs find the site: https://NAME[:PORT]")
+@click.option("--organisation", default="", help="Whose keys these are.")
+@click.option("--admin", default="", help="User name of the first administrator.")
+@click.option("--holders", default="", help="Names of the nodes that shall hold shares, with commas.")
+@click.option(
+    "--database-name", default="quorate", show_default=True, help="Of the database and role to make."
+)
+@click.option("--redis", default="", help="Default: redis://127.0.0.1:6379/0, or $REDIS_URL.")
+@click.option("--port", type=click.IntRange(1, 65535), help="On 127.0.0.1, for the proxy. Default: 8000.")
+@click.option(
+    "--env",
+    "environment",
+    type=click.Path(path_type=Path, dir_okay=False),
+    default=environment_file.DEFAULT,
+    show_default=True,
+    help="The file with settings and secrets.",
+)
+@click.option(
+    "--units",
+    "unit_folder",
+    type=click.Path(path_type=Path, file_okay=False),
+    default=systemd_units.FOLDER,
+    show_default=True,
+    help="Where systemd's units go; in another folder they are not started.",
+)
+@click.option(
+    "--caddy",
+    type=click.Path(path_type=Path, dir_okay=False),
+    is_flag=False,
+    flag_value=str(proxies.SERVED),
+    metavar="[FILE]",
+    help=f"Have Caddy on this machine serve the site. FILE: what it reads, else {proxies.SERVED}.",
+)
+def setup(
+    url: str,
+    organisation: str,
+    admin: str,
+    holders: str,
+    database_name: str,
+    redis: str,
+    port: int | None,
+    environment: Path,
+    unit_folder: Path,
+    caddy: Path | None,
+) -> None:
+    """Install a production coordinator on this machine.
+
+    Prompts for required values that are not given as options, and is safe to run again.
+
+    Needs Postgres and Redis. When run as root, it creates a role and a database in the local Postgres. For
+    another server, set DATABASE_ADMIN_URL (an account that may create them) or DATABASE_URL (the
+    coordinator's own database). These are environment variables, because every user of the machine can read a
+    command line.
+    """
+    options = Wishes(
+        url=url,
+        organisation=organisation,
+        admin=admin,
+        holders=_names(holders),
+        database_name=database_name,
+        redis=redis,
+        port=port,
+        environment=environment.absolute(),
+        units=unit_folder.absolute(),
+        caddy=caddy.absolute() if caddy else None,
+    )
+    try:
+        is_first = not options.environment.exists()
+        plan = _plan(options)
+        if is_first and sys.stdin.isatty():
+            options = _offer(options)
+        _carry_out(plan, options)
+    except (SetupError, EnvironmentFileError) as error:
+        raise click.ClickException(str(error)) from None
+
+
+def main(argv: list[str]) -> int:
+    """Run the command and return its exit status."""
+    try:
+        setup.main(argv, prog_name=product.command("setup"))
+    except SystemExit as end:
+        return int(end.code or 0)
+
+
+def _plan(options: Wishes) -> Plan:
+    """Run all checks and return the plan, without changing the machine. Raises SetupError."""
+    preflight.folders(options.environment.parent, options.units)
+    if options.units == systemd_units.FOLDER:
+        preflight.program()
+    if options.caddy:
+        proxies.check_served(options.caddy, options.environment.parent / "Caddyfile")
+    saved_values = environment_file.read(options.environment) if options.environment.exists() else {}
+    ask = _Questions()
+    url = preflight.address(
+        saved_values.get("SITE_URL") or options.url or ask("--url", "Address of the site, https://...")
+    )
+    if saved_values and options.url and preflight.address(options.url) != url:
+        raise SetupError(f"the site is {url}: to move it, change {options.environment} by hand")
+    redis_url = (
+        options.redis or saved_values.get("REDIS_URL") or os.environ.get("REDIS_URL") or preflight.LOCAL_REDIS
+    )
+    preflight.redis_server(redis_url, on_command_line=bool(options.redis))
+    database_url, database_plan = _find_database(options, saved_values)
+    organisation, admin = options.organisation, options.admin
+    if database_plan or not database.check(database_url):
+        organisation = organisation or ask("--organisation", "Name of the organisation")
+        admin = admin or ask("--admin", "User name of its first administrator")
+    ask.end()
+    host = url.removeprefix("https://").partition(":")[0]
+    values = {
+        "DJANGO_SETTINGS_MODULE": "config.settings.production",
+        "SITE_URL": url,
+        "ALLOWED_HOSTS": host,
+        "WEBAUTHN_RP_ID": host,
+        "WEBAUTHN_ORIGINS": url,
+        "SECRET_KEY": secrets.token_urlsafe(48),
+        "RESPONSE_SIGNING_KEY": secrets.token_hex(32),
+    }
+    values |= saved_values | {"DATABASE_URL": database_url, "REDIS_URL": redis_url}
+    port = options.port or systemd_units.known_port(options.units) or 8000
+    preflight.port(port, host, values["RESPONSE_SIGNING_KEY"])
+    preflight.settings(values)
+    return Plan(values, url, organisation, admin, port, database_plan)
+
+
+def _offer(options: Wishes) -> Wishes:
+    """Prompt for the optional settings that most installations need: holder names and Caddy."""
+    if not options.holders:
+        prompt = "Names of the nodes that shall hold shares, with commas; or nothing"
+        options = replace(options, holders=_names(click.prompt(prompt, default="", show_default=False)))
+    if options.caddy is None and proxies.SERVED.parent.is_dir():
+        own_caddyfile = options.environment.parent / "Caddyfile"
+        try:
+            proxies.check_served(proxies.SERVED, own_caddyfile)
+        except SetupError:
+            return options
+        if click.confirm("Have Caddy on this machine serve the site?", default=True):
+            options = replace(options, caddy=proxies.SERVED)
+    return options
+
+
+def _names(text: str) -> tuple[str, ...]:
+    return tuple(name.strip() for name in text.split(",") if name.strip())
+
+
+def _find_database(options: Wishes, saved_values: dict[str, str]) -> tuple[str, database.Plan | None]:
+    """Return the URL of the coordinator's database, and a plan to create it if it does not exist yet."""
+    url = saved_values.get("DATABASE_URL") or os.environ.get("DATABASE_URL", "")
+    administrator = os.environ.get("DATABASE_ADMIN_URL") or database.local_administrator()
+    if not url:
+        if not administrator:
+            raise SetupError(
+                "found no Postgres that lets me make a database: start it and run this as root, or set"
+                " DATABASE_ADMIN_URL or DATABASE_URL in the environment"
+            )
+        database_plan = database.plan(administrator, options.database_name)
+        return database_plan.url, database_plan
+    try:
+        database.check(url)
+    except SetupError:
+        # An earlier run may have been interrupted after it wrote the URL and before it created the database.
+        unfinished = database.unfinished(administrator, url) if saved_values and administrator else None
+        if unfinished is None:
+            raise
+        return url, unfinished
+    return url, None
+
+
+def _carry_out(plan: Plan, options: Wishes) -> None:
+    """Write the settings, database, units and proxy files, then check that the coordinator starts.
+
+    Every step can be repeated after an interruption.
+    """
+    text = options.environment.read_text() if options.environment.exists() else _HEADER
+    environment_file.write(options.environment, environment_file.updated(text, plan.values))
+    click.echo(f"settings    {options.environment}")
+    if plan.database:
+        database.make(plan.database)
+        database.check(plan.database.url)
+    _migrate()
+    click.echo("database    ready")
+    systemd_units.write_all(options.units, options.environment, plan.port)
+    click.echo(f"units       {options.units / systemd_units.TARGET} and its services")
+    examples = [options.environment.parent / name for name in proxies.NAMES]
+    proxies.write_all(options.environment.parent, plan.url, plan.port)
+    if options.caddy:
+        proxies.serve(options.caddy, examples[0])
+        click.echo(f"proxy       Caddy, by {examples[0]}")
+    else:
+        click.echo(f"proxy       yours to start, by {' or '.join(map(str, examples))}")
+    is_started = options.units == systemd_units.FOLDER and smoke_test.systemd_runs()
+    host = plan.values["ALLOWED_HOSTS"].partition(",")[0]
+    if is_started:
+        smoke_test.start_units()
+        if options.caddy:
+            smoke_test.systemctl("reload-or-restart", "caddy")
+        smoke_test.await_ready(plan.port, host, None)
+        click.echo("processes   run, and start with the machine; a job went through Redis to the worker")
+    elif smoke_test.response_key(plan.port, host):
+        smoke_test.await_ready(plan.port, host, None)
+        click.echo("processes   run; a job went through Redis to the worker")
+    else:
+        with smoke_test.started(plan.values, plan.port) as processes:
+            smoke_test.await_ready(plan.port, host, processes)
+        click.echo("processes   tried: a job went through Redis to the worker")
+    _tell(plan, options, is_started)
+
+
+def _migrate() -> None:
+    import django
+    from django.core.management import call_command
+    from django.db import DatabaseError
+
+    django.setup()
+    try:
+        call_command("migrate", verbosity=0, interactive=False)
+    except DatabaseError as error:
+        raise SetupError(f"the database cannot be brought up to date: {str(error).strip()}") from None
+
+
+def _tell(plan: Plan, options: Wishes, is_started: bool) -> None:
+    """Create the first accounts and enrolment codes, print each one, and print the next steps."""
+    # Models can be imported only after `django.setup()`.
+    from quorate.setup import initial_accounts
+
+    echo: Callable[[str], None] = click.echo
+    organisation = initial_accounts.provide_organisation(plan.organisation, plan.admin)
+    click.echo(f"\nThe site of {organisation.name}: {plan.url}, from 127.0.0.1:{plan.port}")
+    initial_accounts.provide_way_in(organisation, plan.url, echo)
+    initial_accounts.provide_api_key(organisation, echo)
+    if not is_started:
+        copy = (
+            ""
+            if options.units == systemd_units.FOLDER
+            else f"cp {options.units}/quorate* {systemd_units.FOLDER}/ && "
+        )
+        proxy = " && systemctl reload-or-restart caddy" if options.caddy else ""
+        click.echo(f"\nStart the site: {copy}systemctl enable --now {systemd_units.TARGET}{proxy}")
+    if not options.holders:
+        return
+    click.echo("\nEach holder, on the own machine:")
+    initial_accounts.provide_codes(organisation, options.holders, plan.url, echo)
+    threshold = len(options.holders) // 2 + 1
+    if len(options.holders) > 1:
+        file = "" if options.environment == environment_file.DEFAULT else f" --env {options.environment}"
+        click.echo("\nWhen all have joined, ask them for a key:")
+        click.echo(
+            f"{_QUORATE} manage{file} create_key --vault Treasury"
+            f" --holders {','.join(options.holders)} --threshold {threshold}"
+        )
+
+
+class _Questions:
+    """A callable that prompts for a missing option, or records the option if there is no terminal."""
+
+    def __init__(self) -> None:
+        self._missing: list[str] = []
+
+    def __call__(self, option: str, prompt: str) -> str:
+        if sys.stdin.isatty():
+            return str(click.prompt(prompt)).strip()
+        self._missing.append(option)
+        return ""
+
+    def end(self) -> None:
+        """Raise SetupError with the names of all missing options, if there are any."""
+        if self._missing:
+            raise SetupError(f"give {', '.join(self._missing)}: there is no terminal to ask at")
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))

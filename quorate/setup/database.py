@@ -1,0 +1,192 @@
+"""Checks of the Postgres server, and creation of the coordinator's role and database."""
+
+import os
+import pwd
+import secrets
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, LiteralString
+from urllib.parse import quote
+
+import psycopg
+from psycopg import sql
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+
+from config.environment import BadSetting
+from config.url_parsing import server
+from quorate.setup.errors import SetupError
+
+# On Debian, the system user `postgres` can log in without a password through the sockets in this folder.
+_SOCKETS = Path("/var/run/postgresql")
+LOCAL_ADMINISTRATOR = f"postgresql:///postgres?host={_SOCKETS}&user=postgres"
+_OLDEST = 14
+# Migrations create these extensions. They ship with Postgres, but some systems package them separately.
+_EXTENSIONS = ("btree_gin", "pg_trgm")
+_CONNECT_S = 5
+
+
+@dataclass(frozen=True)
+class Plan:
+    """A role and a database that are still to be created.
+
+    `administrator` is the URL of an account that may create them. `url` is the coordinator's own connection
+    URL.
+    """
+
+    administrator: str = field(repr=False)
+    url: str = field(repr=False)
+
+
+def plan(administrator: str, name: str) -> Plan:
+    """Plan a role and a database that are both called `name`, with a new password.
+
+    Raises SetupError if either of them exists.
+    """
+    with _connect(administrator) as connection:
+        for what, table, column in (("role", "pg_roles", "rolname"), ("database", "pg_database", "datname")):
+            query = sql.SQL("SELECT 1 FROM {} WHERE {} = %s")
+            named = query.format(sql.Identifier(table), sql.Identifier(column))
+            if connection.execute(named, [name]).fetchone():
+                raise SetupError(
+                    f"Postgres has a {what} {name} already: choose another --database-name,"
+                    " or set DATABASE_URL to the address of the site's own database"
+                )
+        _check_server(connection)
+        return Plan(administrator, _own_url(connection, name))
+
+
+def unfinished(administrator: str, url: str) -> Plan | None:
+    """Return a plan that completes an interrupted creation of the database at `url`.
+
+    Return None if `url` and `administrator` point to different servers.
+    """
+    parameters = conninfo_to_dict(url)
+    with _connect(administrator) as connection:
+        is_same = _place(connection) == (parameters.get("host"), int(parameters.get("port") or 5432))
+    return Plan(administrator, url) if is_same else None
+
+
+def check(url: str) -> bool:
+    """Check the database at `url`, and return whether it has an organisation. Raises SetupError."""
+    with _connect(url) as connection:
+        _check_server(connection)
+        if not _value(connection, "SELECT to_regclass('vaults_organisation') IS NOT NULL"):
+            return False
+        return bool(_value(connection, "SELECT EXISTS (SELECT 1 FROM vaults_organisation)"))
+
+
+def make(database_plan: Plan) -> None:
+    """Create the planned role and database, unless they exist. Raises SetupError."""
+    parameters = {name: str(value) for name, value in conninfo_to_dict(database_plan.url).items()}
+    role, database = parameters["user"], parameters["dbname"]
+    with _connect(database_plan.administrator) as connection:
+        if not connection.execute("SELECT 1 FROM pg_roles WHERE rolname = %s", [role]).fetchone():
+            # Send a SCRAM verifier instead of the password, because the server may log its statements.
+            verifier = connection.pgconn.encrypt_password(
+                parameters["password"].encode(), role.encode(), b"scram-sha-256"
+            ).decode()
+            statement = sql.SQL("CREATE ROLE {} LOGIN PASSWORD {}")
+            connection.execute(statement.format(sql.Identifier(role), sql.Literal(verifier)))
+        if not connection.execute("SELECT 1 FROM pg_database WHERE datname = %s", [database]).fetchone():
+            statement = sql.SQL("CREATE DATABASE {} OWNER {}")
+            connection.execute(statement.format(sql.Identifier(database), sql.Identifier(role)))
+
+
+def local_administrator() -> str:
+    """Return the administrator URL of the local Postgres, or "" unless there is one and we are root."""
+    return LOCAL_ADMINISTRATOR if os.geteuid() == 0 and any(_SOCKETS.glob(".s.PGSQL.*")) else ""
+
+
+def _own_url(connection: psycopg.Connection[Any], name: str) -> str:
+    """Return a URL with a new password for the role and database `name` on the server of `connection`."""
+    host, port = _place(connection)
+    netloc = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    quoted_name = quote(name, safe="")
+    return f"postgresql://{quoted_name}:{secrets.token_hex(24)}@{netloc}/{quoted_name}{_tls(connection)}"
+
+
+def _place(connection: psycopg.Connection[Any]) -> tuple[str, int]:
+    """Return the server's host and port. A Unix socket maps to 127.0.0.1, where password login works."""
+    info = connection.info
+    return "127.0.0.1" if info.host.startswith("/") else info.host, info.port
+
+
+def _tls(connection: psycopg.Connection[Any]) -> str:
+    """Return the TLS options of `connection` as the query string of a URL."""
+    parameters = connection.info.get_parameters()
+    options = [
+        f"{key}={quote(parameters[key], safe='/')}" for key in ("sslmode", "sslrootcert") if key in parameters
+    ]
+    return f"?{'&'.join(options)}" if options else ""
+
+
+def _check_server(connection: psycopg.Connection[Any]) -> None:
+    if connection.info.server_version < _OLDEST * 10_000:
+        raise SetupError(
+            f"Postgres {_OLDEST} or later is needed, this is {connection.info.server_version // 10_000}"
+        )
+    available = {name for (name,) in connection.execute("SELECT name FROM pg_available_extensions")}
+    if missing := [name for name in _EXTENSIONS if name not in available]:
+        raise SetupError(
+            f"Postgres lacks its extensions {', '.join(missing)}: install them (package postgresql-contrib)"
+        )
+
+
+def _value(connection: psycopg.Connection[Any], query: LiteralString) -> Any:
+    row = connection.execute(query).fetchone()
+    return row and row[0]
+
+
+@contextmanager
+def _connect(url: str) -> Iterator[psycopg.Connection[Any]]:
+    """Yield an autocommit connection, and convert all errors to SetupError without showing the password."""
+    try:
+        # Normalize the URL, because the settings accept forms that libpq may not.
+        url = server("the address of Postgres", url, "postgresql", "postgres").url()
+        parameters = conninfo_to_dict(url)
+    except BadSetting as error:
+        raise SetupError(str(error)) from None
+    except psycopg.ProgrammingError:
+        # The exception's text may contain the URL with its password.
+        raise SetupError("the address of Postgres has an option behind ? that libpq does not know") from None
+    location = f"{parameters.get('host') or 'this machine'}, port {parameters.get('port') or 5432}"
+    try:
+        with _as_socket_user(parameters):
+            connection = psycopg.connect(
+                make_conninfo(url, connect_timeout=parameters.get("connect_timeout", _CONNECT_S)),
+                autocommit=True,
+            )
+    except psycopg.OperationalError as error:
+        cause = str(error).strip().splitlines()[-1].removeprefix("connection failed: ")
+        raise SetupError(f"Postgres ({location}) lets nobody in: {cause}") from None
+    try:
+        with connection:
+            yield connection
+    except psycopg.Error as error:
+        reason = error.diag.message_primary or type(error).__name__
+        raise SetupError(f"Postgres ({location}) refuses: {reason}") from None
+
+
+@contextmanager
+def _as_socket_user(parameters: dict[str, Any]) -> Iterator[None]:
+    """Temporarily switch from root to the system user in `parameters`, if they use a Unix socket.
+
+    Postgres authenticates such a connection by the caller's user ID (peer authentication).
+    """
+    user = str(parameters.get("user", ""))
+    through_socket = str(parameters.get("host", "")).startswith("/") and not parameters.get("password")
+    if os.geteuid() != 0 or not through_socket or not user:
+        yield
+        return
+    try:
+        account = pwd.getpwnam(user)
+    except KeyError:
+        yield
+        return
+    os.seteuid(account.pw_uid)
+    try:
+        yield
+    finally:
+        os.seteuid(0)

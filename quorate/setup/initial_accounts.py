@@ -1,0 +1,94 @@
+"""The first records of a new coordinator: an organisation, its administrator, an API key and enrolment codes.
+
+Each one-time secret is printed before its transaction commits. After an interruption, the operator has
+therefore either seen the secret or gets a new one from the next run. Import this module only after
+`django.setup()`.
+"""
+
+from collections.abc import Callable, Sequence
+
+from django.db import transaction
+from django.utils import timezone
+
+from quorate.accounts.services import recovery
+from quorate.setup.errors import SetupError
+from vaults import services
+from vaults.errors import ServiceError
+from vaults.management.command_helpers import shell_actor
+from vaults.models import ApiKey, EnrolmentCode, Member, Node, Organisation, Role
+from vaults.scopes import ALL_SCOPES
+
+# A later run recognizes the API key of an earlier run by this name.
+_KEY_NAME = "setup"
+Say = Callable[[str], None]
+
+
+def provide_organisation(name: str, admin: str) -> Organisation:
+    """Return the organisation, creating it with the administrator `admin` if none exists.
+
+    Raises SetupError.
+    """
+    existing = list(Organisation.objects.order_by("name")[:20])
+    if not existing:
+        try:
+            with transaction.atomic():
+                organisation = services.create_organisation(actor=shell_actor(), name=name)
+                # Nobody learns the password. The link from `provide_way_in` lets the administrator choose
+                # one.
+                services.create_admin(
+                    actor=shell_actor(), organisation=organisation, username=admin, name=admin
+                )
+        except ServiceError as error:
+            raise SetupError(error.message) from None
+        return organisation
+    matches = [candidate for candidate in existing if candidate.name == name] if name else existing
+    if len(matches) != 1:
+        names = ", ".join(candidate.name for candidate in existing)
+        raise SetupError(f"say which --organisation: {names} (create_organisation makes others)")
+    return matches[0]
+
+
+def provide_way_in(organisation: Organisation, url: str, echo: Say) -> None:
+    """Print a one-time login link for every administrator who has never logged in."""
+    members = Member.objects.filter(organisation=organisation, role=Role.ADMIN, user__last_login=None)
+    for member in members.select_related("user"):
+        with transaction.atomic():
+            code = recovery.make_code(actor=shell_actor(), user=member.user)
+            echo(f"{member.user.username} comes in by this link, once, within an hour:")
+            echo(f"    {recovery.link(url, code)}")
+
+
+def provide_api_key(organisation: Organisation, echo: Say) -> None:
+    """Create and print an API key with all scopes, unless an earlier run has created it."""
+    if ApiKey.objects.filter(organisation=organisation, name=_KEY_NAME).exists():
+        return
+    with transaction.atomic():
+        generated = services.generate_api_key(
+            actor=shell_actor(), organisation=organisation, name=_KEY_NAME, scopes=list(ALL_SCOPES)
+        )
+        echo(
+            f"Programs call the API with this secret key ({generated.api_key.curve}); it is not shown again:"
+        )
+        echo(f"    {generated.secret}")
+
+
+def provide_codes(organisation: Organisation, holders: Sequence[str], url: str, echo: Say) -> None:
+    """Print a `join` command with a new enrolment code for each holder whose node has not enrolled.
+
+    A holder who still has a valid code gets no new one.
+    """
+    for name in holders:
+        if Node.objects.filter(organisation=organisation, name=name).exists():
+            continue
+        codes = EnrolmentCode.objects.filter(organisation=organisation, name=name, used_at=None)
+        if codes.filter(expires_at__gt=timezone.now()).exists():
+            echo(f"{name} has a code already; if it is lost: create_enrolment_code")
+            continue
+        try:
+            with transaction.atomic():
+                code = services.create_enrolment_code(
+                    actor=shell_actor(), organisation=organisation, name=name
+                )
+                echo(f"{name}:  quorate-signer join {url} {code} --start")
+        except ServiceError as error:
+            raise SetupError(f"{name}: {error.message}") from None

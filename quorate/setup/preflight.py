@@ -1,0 +1,99 @@
+"""Preflight checks that `quorate setup` runs before it changes anything. Each raises SetupError."""
+
+import os
+import socket
+from collections.abc import Mapping
+from importlib import import_module
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import redis
+from nacl.signing import SigningKey
+
+from config import url_parsing
+from config.environment import BadSetting
+from quorate.setup import smoke_test, systemd_units
+from quorate.setup.errors import SetupError
+
+LOCAL_REDIS = "redis://127.0.0.1:6379/0"
+
+
+def folders(*paths: Path) -> None:
+    """Check that files can be created in each folder, or in its nearest existing parent."""
+    for folder in paths:
+        existing = next(path for path in (folder, *folder.parents) if path.exists())
+        if not existing.is_dir() or not os.access(existing, os.W_OK | os.X_OK, effective_ids=True):
+            hint = (
+                "" if os.geteuid() == 0 else ": run this as root, or name other places with --env and --units"
+            )
+            raise SetupError(f"{folder} cannot be written{hint}")
+
+
+def program() -> None:
+    """Check that Quorate is installed in a place that the sandboxed services can read."""
+    if hidden := systemd_units.hidden_program():
+        raise SetupError(
+            f"services cannot see {hidden}: install Quorate elsewhere, for example in /opt/quorate,"
+            " or name another folder with --units"
+        )
+
+
+def address(url: str) -> str:
+    """Validate the coordinator's public URL, and return its origin as browsers send it.
+
+    An empty `url` is returned unchanged.
+    """
+    if not url:
+        return ""
+    try:
+        origin = url_parsing.origin("--url", url)
+    except BadSetting as error:
+        raise SetupError(str(error)) from None
+    if not origin.startswith("https://"):
+        raise SetupError("--url must be an https:// address: the proxy in front speaks HTTPS only")
+    if url_parsing.is_ip(urlsplit(origin).hostname or ""):
+        raise SetupError("--url must have a host name: passkeys do not work with an IP address")
+    return origin
+
+
+def redis_server(url: str, *, on_command_line: bool) -> None:
+    """Check that Redis responds, and that its password was not given on the command line."""
+    try:
+        parts = url_parsing.server("REDIS_URL", url, "redis", "rediss")
+        normalized_url = url_parsing.redis_url(url)
+    except BadSetting as error:
+        raise SetupError(str(error)) from None
+    if on_command_line and parts.password:
+        raise SetupError("others can read a command line: set REDIS_URL in the environment")
+    location = f"{parts.hosts[0] or 'localhost'}, port {parts.ports[0] or 6379}"
+    try:
+        with redis.Redis.from_url(normalized_url, socket_connect_timeout=3, socket_timeout=3) as client:
+            client.ping()
+    except redis.AuthenticationError:
+        raise SetupError(f"Redis ({location}) wants another password: set REDIS_URL") from None
+    except redis.RedisError as error:
+        raise SetupError(f"Redis ({location}) does not answer: {error}") from None
+
+
+def settings(values: Mapping[str, str]) -> None:
+    """Add `values` to this process's environment, and check that the Django settings accept them."""
+    os.environ.update(values)
+    try:
+        import_module(values["DJANGO_SETTINGS_MODULE"])
+    except BadSetting as error:
+        raise SetupError(str(error)) from None
+
+
+def port(number: int, host: str, response_key: str) -> None:
+    """Check that the port is free, or that this same coordinator is already listening on it."""
+    with socket.socket() as probe:
+        # The web server sets this option too, so connections that are still closing do not block the port.
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", number))
+        except OSError as error:
+            own_key = SigningKey(bytes.fromhex(response_key)).verify_key.encode().hex()
+            if smoke_test.response_key(number, host) != own_key:
+                raise SetupError(
+                    f"port {number} of 127.0.0.1: {error.strerror}; choose another --port"
+                ) from None

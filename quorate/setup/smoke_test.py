@@ -1,0 +1,97 @@
+"""The smoke test of a new coordinator: start its processes, and check that a job reaches the worker."""
+
+import json
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+
+import urllib3
+from urllib3.exceptions import HTTPError
+
+from quickstart.processes import ProcessDied, Processes
+from quorate.setup import systemd_units
+from quorate.setup.errors import SetupError
+
+# This allows two Python processes to import all of Django on a small, busy machine.
+_PATIENCE_S = 90.0
+
+
+def systemd_runs() -> bool:
+    """Return whether this machine was booted with systemd (see sd_booted(3))."""
+    return Path("/run/systemd/system").is_dir()
+
+
+def start_units() -> None:
+    """Start the coordinator's units now and at every boot. Raises SetupError."""
+    for arguments in (
+        ("daemon-reload",),
+        ("enable", systemd_units.TARGET),
+        ("restart", systemd_units.TARGET),
+    ):
+        systemctl(*arguments)
+
+
+def systemctl(*arguments: str) -> None:
+    """Run systemctl, and raise SetupError with its error output if it fails."""
+    result = subprocess.run(["systemctl", *arguments], capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise SetupError(f"systemctl {' '.join(arguments)}: {result.stderr.strip()}")
+
+
+@contextmanager
+def started(environment: Mapping[str, str], port: int) -> Iterator[Processes]:
+    """Run the coordinator's processes as children of this process for the duration of the block."""
+    with tempfile.TemporaryDirectory(prefix="quorate-setup-") as folder:
+        processes = Processes(Path(folder))
+        try:
+            for name in systemd_units.PROCESSES:
+                processes.start(name, systemd_units.command(name, port), environment)
+            yield processes
+        finally:
+            processes.stop()
+
+
+def await_ready(port: int, host: str, processes: Processes | None) -> None:
+    """Wait until /readyz reports that the coordinator and its background jobs are ready.
+
+    `processes` is None if this process did not start them. Raises SetupError if one of them exits or the wait
+    times out.
+    """
+    deadline = time.monotonic() + _PATIENCE_S
+    while (response := _ask(port, host, "/readyz?jobs=1")) is None or response[0] != 200:
+        if processes is not None:
+            try:
+                processes.check()
+            except ProcessDied as died:
+                raise SetupError(str(died)) from None
+        if time.monotonic() > deadline:
+            logs = (
+                "journalctl -u 'quorate-*'" if processes is None else "run the commands of the units by hand"
+            )
+            detail = "it does not answer" if response is None else f"it says {json.dumps(response[1])}"
+            raise SetupError(
+                f"the site is not ready after {_PATIENCE_S:.0f} s: {detail}. To see more: {logs}"
+            )
+        time.sleep(0.2)
+
+
+def response_key(port: int, host: str) -> str | None:
+    """Return the response signing public key of the coordinator on `port`, or None if none responds."""
+    response = _ask(port, host, "/.well-known/quorate-response-key")
+    return None if response is None else str(response[1].get("public_key"))
+
+
+def _ask(port: int, host: str, path: str) -> tuple[int, dict[str, object]] | None:
+    """Return the status and JSON body of a GET to the local coordinator, or None if the request fails."""
+    try:
+        with urllib3.PoolManager(retries=False) as pool:
+            response = pool.request(
+                "GET", f"http://127.0.0.1:{port}{path}", headers={"Host": host}, timeout=5.0
+            )
+        document = response.json()
+    except (HTTPError, ValueError):
+        return None
+    return response.status, document if isinstance(document, dict) else {}

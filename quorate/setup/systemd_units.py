@@ -1,0 +1,107 @@
+"""Templates of the systemd units for the coordinator's processes."""
+
+import re
+from pathlib import Path
+
+import product
+from quorate.setup.environment_file import write
+from signers import systemd_quoting
+
+FOLDER = Path("/etc/systemd/system")
+TARGET = "quorate.target"
+PROCESSES = {
+    "web": "API, pages and calls of nodes",
+    "worker": "ceremonies, webhooks and letters",
+    "beat": "rings for what is due",
+}
+# The sandbox in `_SERVICE` hides these folders from a service.
+_HIDDEN = tuple(Path(folder) for folder in ("/home", "/root", "/run/user", "/tmp", "/var/tmp"))  # noqa: S108
+
+_TARGET = f"""\
+# Written by `quorate setup`.
+[Unit]
+Description=Quorate: web, worker and beat
+Wants={" ".join(f"quorate-{name}.service" for name in PROCESSES)}
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+# The processes store everything in Postgres, so they need neither a permanent user nor a writable folder.
+# MemoryDenyWriteExecute is not set, because ctypes callbacks need memory that is writable and executable.
+_SERVICE = """\
+# Written by `quorate setup`, which writes it anew: put changes into `systemctl edit quorate-{name}`.
+[Unit]
+Description=Quorate: {what}
+PartOf=quorate.target
+Wants=network-online.target
+After=network-online.target postgresql.service redis-server.service
+
+[Service]
+EnvironmentFile={environment}
+ExecStart={command}
+Restart=always
+RestartSec=2
+TimeoutStopSec=45
+DynamicUser=yes
+LimitCORE=0
+UMask=0077
+CapabilityBoundingSet=
+LockPersonality=yes
+PrivateDevices=yes
+ProtectClock=yes
+ProtectControlGroups=yes
+ProtectHome=yes
+ProtectHostname=yes
+ProtectKernelLogs=yes
+ProtectKernelModules=yes
+ProtectKernelTunables=yes
+ProtectProc=invisible
+RestrictAddressFamilies=AF_INET AF_INET6 AF_NETLINK AF_UNIX
+RestrictNamespaces=yes
+RestrictRealtime=yes
+SystemCallArchitectures=native
+SystemCallErrorNumber=EPERM
+SystemCallFilter=@system-service
+SystemCallFilter=~@privileged
+
+[Install]
+WantedBy=quorate.target
+"""
+
+
+def command(process: str, port: int) -> tuple[str, ...]:
+    """Return the command line of the web, worker or beat process."""
+    return (*product.command_line(process), *(("--port", str(port)) if process == "web" else ()))
+
+
+def write_all(folder: Path, environment: Path, port: int) -> None:
+    """Write the target and one service per process to `folder`. Raises EnvironmentFileError."""
+    for name, description in PROCESSES.items():
+        text = _SERVICE.format(
+            name=name,
+            what=description,
+            environment=systemd_quoting.escaped(str(environment)),
+            command=systemd_quoting.command_line(command(name, port)),
+        )
+        write(folder / f"quorate-{name}.service", text, mode=0o644)
+    write(folder / TARGET, _TARGET, mode=0o644)
+
+
+def read(folder: Path, process: str) -> list[str]:
+    """Return the command line in the unit of `process`, or an empty list if there is no unit."""
+    unit = folder / f"quorate-{process}.service"
+    match = re.search(r"^ExecStart=(.*)$", unit.read_text(), re.MULTILINE) if unit.exists() else None
+    return systemd_quoting.read_command_line(match[1]) if match else []
+
+
+def known_port(folder: Path) -> int | None:
+    """Return the web port that an earlier setup wrote to the unit, or None."""
+    arguments = read(folder, "web")
+    return int(arguments[arguments.index("--port") + 1]) if "--port" in arguments else None
+
+
+def hidden_program() -> Path | None:
+    """Return the path of the `quorate` program if the sandbox would hide it from a service, else None."""
+    program = Path(product.command_line("web")[0]).resolve()
+    return program if any(program.is_relative_to(folder) for folder in _HIDDEN) else None

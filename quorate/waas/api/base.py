@@ -1,0 +1,155 @@
+"""The base view of the wallet API: token authentication, rate limiting, JSON parsing and error handling."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import cached_property, partial
+from typing import Any
+
+from django.conf import settings
+from django.core.handlers.asgi import ASGIRequest
+from django.http import HttpResponse, JsonResponse
+from django.http.response import HttpResponseBase
+from django.utils.decorators import method_decorator
+from django.views import View
+from django.views.decorators.csrf import csrf_exempt
+
+from quorate.audit import throttle
+from quorate.runtime import rate_limiter
+from quorate.runtime.thread_pool import in_thread
+from quorate.waas.api import ceremony_responses
+from quorate.waas.api.errors import error_response
+from quorate.waas.authentication import Caller, authenticate, authenticate_backup
+from quorate.waas.errors import WalletError, not_found
+from quorate.waas.models import Ceremony, Wallet
+from quorate.waas.selectors import own_wallet, parse_uuid
+from quorate.waas.services.backups import Unfinished
+from vaults.api.body import Body
+from vaults.api.errors import where
+from vaults.errors import TooMany
+from wire.canonical_json import parse_json
+
+_DENIALS = (403, 404)
+
+
+@dataclass(frozen=True)
+class Call:
+    """A request of an authenticated wallet user. `ids` holds the parameters of the URL path."""
+
+    caller: Caller
+    request: ASGIRequest
+    ids: dict[str, str]
+
+    @cached_property
+    def wallet(self) -> Wallet:
+        """Return the caller's wallet that the URL path names. Raises `WalletError` 400 or 404."""
+        return own_wallet(self.caller, self.ids["wallet_id"])
+
+    @cached_property
+    def body(self) -> Body:
+        """Return the JSON body, whatever its content type says, or an empty object if there is no body.
+
+        Clients send a missing body as an empty one with a JSON or form content type. Raises `CanonicalError`
+        or `ServiceError`.
+        """
+        data = self.request.body
+        return Body(parse_json(data, max_bytes=settings.MAX_API_BODY_BYTES) if data.strip() else {})
+
+    @property
+    def once(self) -> str:
+        """Return the X-Idempotency-Key header, or "" if it is absent."""
+        return self.request.headers.get("X-Idempotency-Key", "")[:255]
+
+
+# A handler for one HTTP method of a path. It runs in a thread, and returns JSON, None or a `Ceremony`.
+Answer = Callable[[Call], Any]
+
+
+class WalletView(View):
+    """The view for one path of the wallet API.
+
+    `answers` maps each HTTP method to its handler. `backup_tokens` tells whether a backup token is accepted
+    too.
+    """
+
+    answers: Mapping[str, Answer] = {}
+    backup_tokens = False
+
+    @method_decorator(csrf_exempt)  # Cookies never authenticate these requests.
+    async def dispatch(  # type: ignore[override] # Django also returns a coroutine for async views
+        self, request: ASGIRequest, *args: Any, **ids: str
+    ) -> HttpResponseBase:
+        try:
+            response = await self._response(request, ids)
+        except Exception as error:  # noqa: BLE001 - unexpected errors get Dynamic's format too
+            response = error_response(error, request)
+        response["Cache-Control"] = "no-store"
+        return response
+
+    async def _response(self, request: ASGIRequest, ids: dict[str, str]) -> HttpResponseBase:
+        allowed = ", ".join(sorted({*self.answers, "OPTIONS"}))
+        if request.method == "OPTIONS":
+            response = HttpResponse(status=204)
+            response["Allow"] = allowed
+            return response
+        handler = self.answers.get(request.method or "")
+        if handler is None:
+            raise WalletError(405, "method_unsupported", f"this path has {allowed}")
+        authenticator = authenticate_backup if self.backup_tokens else authenticate
+        run = partial(_run, handler, authenticator, request, ids)
+        try:
+            result = await in_thread(run)
+        except Unfinished as error:
+            # The user's party can finish the ceremony before the wallet signer has reported that to the
+            # coordinator.
+            await ceremony_responses.end_of(error.ceremony)
+            result = await in_thread(run)
+        if isinstance(result, Ceremony):
+            return await ceremony_responses.respond(
+                result, request, check=lambda: authenticator(_token(request))
+            )
+        return HttpResponse(status=204) if result is None else JsonResponse(result)
+
+
+def _run(
+    handler: Answer,
+    authenticator: Callable[[str], Caller],
+    request: ASGIRequest,
+    ids: dict[str, str],
+) -> Any:
+    caller = authenticator(_token(request))
+    _count(caller)
+    try:
+        if parse_uuid(ids["environment_id"], "environmentId") != caller.environment.pk:
+            # This is not a 401, because the token is valid and clients would log the user out.
+            raise not_found("environment")
+        return handler(Call(caller, request, ids))
+    except WalletError as error:
+        if error.status in _DENIALS:
+            _record_denial(caller, request, error)
+        raise
+
+
+def _token(request: ASGIRequest) -> str:
+    """Return the request's bearer token. Raises `WalletError` 401 if it is missing."""
+    scheme, _, token = request.headers.get("Authorization", "").partition(" ")
+    if scheme.lower() != "bearer" or not token.strip():
+        raise WalletError(401, "token_missing", "the header Authorization must be: Bearer <token>")
+    return token.strip()
+
+
+def _record_denial(caller: Caller, request: ASGIRequest, error: WalletError) -> None:
+    """Write a denied request to the audit log, throttled by user and error code."""
+    if throttle.due((caller.environment.pk, caller.token.subject, error.code)):
+        caller.actor.did(
+            "wallet.denied",
+            where(request),
+            {"status": error.status, "reason": error.message},
+            caller.environment.organisation_id,
+        )
+
+
+def _count(caller: Caller) -> None:
+    user = f"{caller.environment.pk}:{caller.token.subject}"
+    per_second, burst = settings.QUORATE["API_RATE"], settings.QUORATE["API_BURST"]
+    if seconds := rate_limiter.take(user, per_second=per_second, burst=burst):
+        raise TooMany(f"a user may make {per_second} calls a second; wait {seconds} s", seconds)

@@ -1,0 +1,6 @@
+from django.apps import AppConfig
+
+
+class WaasConfig(AppConfig):
+    name = "quorate.waas"
+    verbose_name = "Wallets"

@@ -1,0 +1,78 @@
+"""Authentication of wallet users by the bearer tokens that their environment's issuer signs."""
+
+import time
+from dataclasses import dataclass, field
+from uuid import uuid4
+
+import jwt
+from django.utils.crypto import salted_hmac
+
+from quorate.waas.errors import WalletError
+from quorate.waas.models import Environment
+from vaults.actors import Actor
+from vaults.selectors import parse_id
+from wire import user_token
+from wire.user_token import Issuer, TokenError, UserToken
+
+_BACKUP = "quorate/backup"
+_BACKUP_S = 60
+# These codes are distinguished only in the log, so that an unauthenticated client cannot learn which
+# environments and issuers exist.
+_NOT_KNOWN = ("unknown_environment", "unknown_issuer", "bad_signature")
+
+
+@dataclass(frozen=True)
+class Caller:
+    """An authenticated wallet user. `text` is the raw token, which the wallet signer verifies again (R32)."""
+
+    environment: Environment
+    token: UserToken
+    text: str = field(repr=False)
+
+    @property
+    def actor(self) -> Actor:
+        return Actor(f"wallet_user:{self.token.subject}", self.environment.organisation)
+
+    def backup_token(self) -> str:
+        """Issue a token that can only store and fetch backups of this user's shares.
+
+        It is valid for one minute, and never longer than the user's own token.
+        """
+        claims = {"environment_id": str(self.environment.pk), "sub": self.token.subject, "iss": _BACKUP}
+        expires = min(int(time.time()) + _BACKUP_S, self.token.expires)
+        return jwt.encode({**claims, "jti": uuid4().hex, "exp": expires}, _backup_key(), algorithm="HS256")
+
+
+def authenticate(text: str) -> Caller:
+    """Verify a user's bearer token and return the caller. Raises `WalletError` 401."""
+    try:
+        key = parse_id(user_token.claimed_environment(text))
+        environments = Environment.objects.select_related("organisation", "signer")
+        environment = environments.filter(pk=key).first() if key else None
+        if environment is None:
+            raise TokenError("unknown_environment", "is of no environment here")
+        issuers = [
+            Issuer(issuer_key.issuer, issuer_key.algorithm, issuer_key.public_key, issuer_key.audience)
+            for issuer_key in environment.issuer_keys.all()
+        ]
+        return Caller(environment, user_token.verify(text, issuers, now=int(time.time())), text)
+    except TokenError as error:
+        unknown = "is signed by no issuer of an environment here"
+        reason = unknown if error.code in _NOT_KNOWN else str(error)
+        raise WalletError(401, error.code, f"the token {reason}") from None
+
+
+def authenticate_backup(text: str) -> Caller:
+    """Authenticate a token from `Caller.backup_token` or a user token. Raises `WalletError` 401."""
+    try:
+        claims = jwt.decode(text, _backup_key(), algorithms=["HS256"], issuer=_BACKUP)
+    except jwt.InvalidTokenError:
+        return authenticate(text)
+    environments = Environment.objects.select_related("organisation", "signer")
+    token = UserToken(claims["environment_id"], claims["sub"], claims["jti"], claims["exp"])
+    return Caller(environments.get(pk=token.environment_id), token, text)
+
+
+def _backup_key() -> bytes:
+    """Return the key that signs backup tokens. Only this coordinator verifies them."""
+    return salted_hmac("quorate.waas.backup", "", algorithm="sha256").digest()

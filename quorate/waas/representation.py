@@ -1,0 +1,143 @@
+"""Serialization of wallets, share sets and ceremonies in the JSON formats that Dynamic's clients expect."""
+
+import json
+from base64 import b64encode
+from collections.abc import Iterable
+from datetime import datetime
+from typing import Any
+
+from chains.wallet_chains import TAPROOT
+from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
+from quorate.waas.share_layouts import layout_of, name_of
+
+Json = dict[str, Any]
+# The chain names in Dynamic's credentials, which are CAIP-2 namespaces where these exist.
+_CHAINS = {"EVM": "eip155", "TEMPO": "tempo", "SVM": "solana", "BTC": "bip122"}
+
+
+def opened(ceremony: Ceremony) -> Json:
+    """Serialize a ceremony whose room the wallet signer has joined.
+
+    `shareSetId` is the share set that the ceremony creates, or null if it creates none.
+    """
+    wallet, new_set = ceremony.wallet, ceremony.new_set
+    return {
+        "roomId": str(ceremony.room_id),
+        "serverKeygenIds": ceremony.server_ids,
+        "newServerKeygenIds": ceremony.new_server_ids,
+        "walletId": str(wallet.pk),
+        "shareSetId": str(new_set.pk) if new_set else None,
+        **({"shareSetType": new_set.type} if new_set else {}),
+        **({"accountAddress": wallet.address} if wallet.address else {}),
+    }
+
+
+def completed(ceremony: Ceremony) -> Json:
+    """Serialize the data of the event that is sent when a ceremony has succeeded."""
+    share_set = ceremony.new_set or ceremony.share_set
+    return {
+        "accountAddress": ceremony.wallet.address,
+        "walletId": str(ceremony.wallet_id),
+        "shareSetId": str(share_set.pk) if share_set else None,
+        "shareSetType": share_set.type if share_set else None,
+    }
+
+
+def progress(ceremony: Ceremony) -> Json:
+    """Serialize a ceremony with its status. Dynamic's API has no such resource."""
+    return {
+        **opened(ceremony),
+        "operation": ceremony.operation,
+        "state": ceremony.state,
+        "expiresAt": _time(ceremony.expires_at),
+        "endedAt": _time(ceremony.ended_at) if ceremony.ended_at else None,
+        "code": ceremony.code,
+        "error": ceremony.detail,
+        "failedParty": ceremony.failed_party or None,
+        "certificateHash": ceremony.new_set.certificate_hash if ceremony.new_set else "",
+        "certificate": b64encode(ceremony.new_set.certificate).decode() if ceremony.new_set else "",
+    }
+
+
+def settings_of(wallet: Wallet) -> Json:
+    return {
+        "hasDeniedDelegatedAccess": wallet.denies_delegated_access,
+        "shouldRefreshOnNextSignOn": False,
+        "revokeOnNextSignOn": False,
+        "variant": "ed25519Standard",
+    }
+
+
+def user_with(user_id: str, environment_id: str, wallets: Iterable[Wallet]) -> Json:
+    """Serialize a user, with the given wallets as verified credentials."""
+    return {
+        "id": user_id,
+        "projectEnvironmentId": environment_id,
+        "verifiedCredentials": [_credential(each) for each in wallets],
+    }
+
+
+def _credential(wallet: Wallet) -> Json:
+    # Dynamic's generated API client reads the snake_case names, and its wallet SDK reads the camelCase names.
+    aliased = {
+        # Dynamic's clients recognize embedded wallets by this name.
+        ("wallet_name", "walletName"): "dynamicwaas",
+        ("wallet_provider", "walletProvider"): "embeddedWallet",
+        ("wallet_properties", "walletProperties"): _properties(wallet),
+    }
+    return {
+        "id": str(wallet.pk),
+        "format": "blockchain",
+        "address": wallet.address,
+        "chain": _CHAINS[wallet.chain],
+        "signInEnabled": False,
+        **{name: value for names, value in aliased.items() for name in names},
+    }
+
+
+def _properties(wallet: Wallet) -> Json:
+    active = list(wallet.share_sets.filter(state=ShareSetState.ACTIVE).exclude(type=ShareSetType.SERVER))
+    primary = next((each for each in active if each.type == ShareSetType.ROOT_USER), None)
+    path = wallet.on_chain().path
+    return {
+        # The path is a JSON object in a string, whose values clients read. It is empty for the root key
+        # itself.
+        "derivationPath": json.dumps({str(index): step for index, step in enumerate(path)}) if path else "",
+        **({"addressType": wallet.address_type or TAPROOT} if wallet.chain == "BTC" else {}),
+        "version": "V3",
+        "settings": settings_of(wallet),
+        **(_share_set(primary) if primary else {}),
+        "keyShares": [key_share(each) for each in primary.backups.all()] if primary else [],
+        "otherShareSets": [
+            {**_share_set(each), "createdAt": _time(each.created_at)} for each in active if each != primary
+        ],
+    }
+
+
+def _share_set(share_set: ShareSet) -> Json:
+    """Serialize a share set. `thresholdSignatureScheme` is included only if Dynamic has a name for it."""
+    layout = layout_of(share_set)
+    name = name_of(layout)
+    return {
+        "shareSetId": str(share_set.pk),
+        "shareSetType": share_set.type,
+        "threshold": layout.threshold,
+        "participants": layout.size,
+        **({"thresholdSignatureScheme": name} if name else {}),
+    }
+
+
+def key_share(backup: Backup, stored: StoredShare | None = None) -> Json:
+    """Serialize a backup record, with the client's encrypted share if `stored` is given."""
+    return {
+        "id": str(backup.pk),
+        "backupLocation": backup.location,
+        "passwordEncrypted": backup.password_encrypted,
+        "externalKeyShareId": backup.external_id,
+        **({"keygenId": backup.party_id} if backup.party_id else {}),
+        **({"encryptedAccountCredential": stored.content} if stored else {}),
+    }
+
+
+def _time(moment: datetime) -> str:
+    return moment.isoformat().replace("+00:00", "Z")

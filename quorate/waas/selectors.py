@@ -1,0 +1,94 @@
+"""Queries for wallets, share sets and ceremonies, always restricted to the user who owns them."""
+
+import re
+from uuid import UUID
+
+from django.db.models import QuerySet
+
+from quorate.waas.authentication import Caller
+from quorate.waas.errors import malformed, not_active, not_found
+from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, ShareSetType, StoredShare, Wallet
+
+# EVM and native SegWit addresses are case-insensitive. All other addresses are case-sensitive.
+_ANY_CASE = ("0x", "bc1")
+_UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+
+
+def parse_uuid(text: str, field: str) -> UUID:
+    """Parse a UUID, which must be in lower case with hyphens. Raises `WalletError` 400."""
+    if not _UUID.fullmatch(text):
+        raise malformed(field, "must be a UUID in lower case")
+    return UUID(text)
+
+
+def own_wallet(caller: Caller, wallet_id: str) -> Wallet:
+    """Return the caller's wallet with this id.
+
+    Raises `WalletError` 400 for a malformed id, and 404 for a wallet that is not the caller's (A01).
+    """
+    return _one(own_wallets(caller).filter(pk=parse_uuid(wallet_id, "walletId")))
+
+
+def wallet_at(caller: Caller, address: str) -> Wallet:
+    """Return the caller's wallet with this address or payment URI. Raises `WalletError` 404."""
+    # Accept URIs such as bitcoin:BC1Q...?amount=1 and ethereum:0x...@1. PostgreSQL rejects U+0000.
+    text = re.split("[?@]", address.rpartition(":")[2])[0].strip().replace("\x00", " ")[:100]
+    lookup = "iexact" if text.lower().startswith(_ANY_CASE) else "exact"
+    return _one(own_wallets(caller).filter(**{f"address__{lookup}": text}))
+
+
+def own_wallets(caller: Caller) -> "QuerySet[Wallet]":
+    """Return the caller's wallets, with their user preloaded."""
+    wallets = Wallet.objects.filter(user__environment=caller.environment, user__subject=caller.token.subject)
+    return wallets.select_related("user")
+
+
+def _one(wallets: "QuerySet[Wallet]") -> Wallet:
+    wallet = wallets.first()
+    if wallet is None:
+        raise not_found("wallet")
+    return wallet
+
+
+def key_shares(wallet: Wallet, ids: list[str] | None) -> list[tuple[Backup, StoredShare | None]]:
+    """Return the backups of the wallet's active share sets, each with its stored ciphertext, if any.
+
+    `ids` restricts the result to backups with these ids or external ids. None selects all backups.
+    """
+    backups = Backup.objects.filter(share_set__wallet=wallet, share_set__state=ShareSetState.ACTIVE)
+    stored = {str(each.pk): each for each in StoredShare.objects.filter(wallet=wallet)}
+    return [
+        (each, stored.get(each.external_id))
+        for each in backups.order_by("created_at", "pk")
+        if ids is None or {str(each.pk), each.external_id} & set(ids)
+    ]
+
+
+def active_set(wallet: Wallet, share_set_id: str = "") -> ShareSet:
+    """Return the active share set with this id, or the user's own active set if no id is given.
+
+    Raises `WalletError` 400 for a malformed id, 404 for a set of another wallet, and 422 wallet_not_active.
+    """
+    sets = ShareSet.objects.filter(wallet=wallet)
+    if not share_set_id:
+        default_set = sets.filter(type=ShareSetType.ROOT_USER, state=ShareSetState.ACTIVE).first()
+        if default_set is None:
+            raise not_active("the wallet has no active share set yet: finish its ceremony, then its backup")
+        return default_set
+    share_set = sets.filter(pk=parse_uuid(share_set_id, "shareSetId")).first()
+    if share_set is None:
+        raise not_found("share set")
+    if share_set.state != ShareSetState.ACTIVE:
+        raise not_active(f"share set {share_set.pk} is {share_set.state}: name the active one")
+    return share_set
+
+
+def own_ceremony(caller: Caller, room_id: str) -> Ceremony:
+    """Return the caller's ceremony in this room. Raises `WalletError` 400 or 404."""
+    ceremonies = Ceremony.objects.filter(
+        wallet__user__environment=caller.environment, wallet__user__subject=caller.token.subject
+    ).select_related("wallet", "new_set", "share_set")
+    ceremony = ceremonies.filter(room_id=parse_uuid(room_id, "roomId")).first()
+    if ceremony is None:
+        raise not_found("ceremony")
+    return ceremony

@@ -1,0 +1,173 @@
+"""Backups of the client's key shares, and the activation of a new share set once it is backed up."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from uuid import UUID
+
+from django.db import transaction
+from django.utils import timezone
+
+from quorate.relay import services as relay
+from quorate.runtime import pubsub
+from quorate.waas.authentication import Caller
+from quorate.waas.errors import WalletError, not_active, not_found
+from quorate.waas.models import Backup, Ceremony, ShareSet, ShareSetState, StoredShare, Wallet
+from quorate.waas.services.outcomes import expire
+from quorate.waas.services.start_ceremony import signer_key
+from quorate.webhooks import outbox
+
+# The limit for the backups of one share set, and for the ciphertexts to which no backup refers yet.
+_MAX_KEPT = 100
+
+
+@dataclass(frozen=True)
+class Location:
+    """The place where a share is backed up.
+
+    `external_id` is the share's id at that place. `party_id` is the party that owns the share, if the client
+    states it.
+    """
+
+    name: str
+    external_id: str
+    party_id: str
+    password_encrypted: bool
+
+
+class Unfinished(WalletError):
+    """All parties have joined the room, but the wallet signer has not reported the outcome yet."""
+
+    def __init__(self, ceremony: Ceremony) -> None:
+        message = "the wallet signer has not said yet how the ceremony ended; ask again"
+        super().__init__(422, "wallet_service_connection_error", message)
+        self.ceremony = ceremony
+
+
+def store_shares(
+    *, caller: Caller, wallet: Wallet, contents: Sequence[str], password_encrypted: bool
+) -> list[StoredShare]:
+    """Store the client's encrypted shares, and prune the oldest unreferenced shares beyond the limit.
+
+    A share is referenced if a backup of a pending or active set names it. Raises `WalletError` 422 if the
+    shares are not password-encrypted and the environment is not custodial (R32).
+    """
+    _check_encrypted(caller, password_encrypted)
+    with transaction.atomic():
+        stored = StoredShare.objects.bulk_create(
+            StoredShare(wallet=wallet, content=content, password_encrypted=password_encrypted)
+            for content in contents
+        )
+        live_states = (ShareSetState.PENDING, ShareSetState.ACTIVE)
+        backups = Backup.objects.filter(share_set__wallet=wallet, share_set__state__in=live_states)
+        referenced = set(backups.values_list("external_id", flat=True))
+        newest = (
+            StoredShare.objects.filter(wallet=wallet).order_by("-created_at").values_list("pk", flat=True)
+        )
+        unreferenced = [share_id for share_id in newest if str(share_id) not in referenced]
+        StoredShare.objects.filter(pk__in=unreferenced[_MAX_KEPT:]).delete()
+    return stored
+
+
+def back_up(
+    *, caller: Caller, wallet: Wallet, share_set_id: UUID | None, locations: Sequence[Location]
+) -> tuple[ShareSet, list[Backup]]:
+    """Record where the shares of a set are backed up, and activate the set if it is pending.
+
+    If `share_set_id` is None, the pending set is used, or else the active set. Repeating the request changes
+    nothing. Raises `WalletError` 404 for an unknown set, and 422 for a set that is unfinished or was
+    replaced.
+    """
+    for location in locations:
+        _check_encrypted(caller, location.password_encrypted)
+    expire(wallet=wallet)
+    share_set = _named(wallet, share_set_id)
+    with transaction.atomic():
+        if share_set.state == ShareSetState.PENDING:
+            _activate(caller, share_set)
+        backups = [_backup(share_set, location) for location in locations]
+        if share_set.backups.count() > _MAX_KEPT:
+            message = f"locations: a share set has at most {_MAX_KEPT} backups"
+            raise WalletError(422, "too_many_backups", message)
+    share_set.refresh_from_db()
+    return share_set, backups
+
+
+def _named(wallet: Wallet, share_set_id: UUID | None) -> ShareSet:
+    """Return the pending or active share set that a backup refers to. It must have its certificate."""
+    sets = ShareSet.objects.filter(wallet=wallet)
+    if share_set_id is not None:
+        share_set = sets.filter(pk=share_set_id).first()
+        if share_set is None:
+            raise not_found("share set")
+    else:
+        usable = (ShareSetState.PENDING, ShareSetState.ACTIVE)
+        # "pending" sorts after "active".
+        share_set = sets.filter(state__in=usable).order_by("-state").first()
+        if share_set is None:
+            raise not_active("the wallet has no share set: its ceremony was not finished in time")
+    if share_set.state in (ShareSetState.SUPERSEDED, ShareSetState.ABANDONED):
+        raise not_active(f"share set {share_set.pk} is {share_set.state}: another one is in use")
+    if not share_set.certificate_hash:
+        unfinished = Unfinished(share_set.made_by)
+        if relay.is_full(room_id=unfinished.ceremony.room_id):
+            raise unfinished
+        raise not_active("the ceremony has not begun: let the client's party join its room first")
+    return share_set
+
+
+def _activate(caller: Caller, share_set: ShareSet) -> None:
+    """Activate a pending set and supersede the active set. The caller's transaction makes this atomic."""
+    now = timezone.now()
+    sets = ShareSet.objects.filter(wallet=share_set.wallet_id)
+    others = sets.filter(type=share_set.type, state=ShareSetState.ACTIVE).exclude(pk=share_set.pk)
+    others.update(state=ShareSetState.SUPERSEDED, activation_token="")
+    swapped = sets.filter(pk=share_set.pk, state=ShareSetState.PENDING).update(
+        state=ShareSetState.ACTIVE, activated_at=now, until=None, activation_token=caller.text
+    )
+    if swapped != 1:
+        if sets.filter(pk=share_set.pk, state=ShareSetState.ACTIVE).exists():
+            return  # An identical concurrent request has activated the set.
+        # The exception also rolls back the superseding of the old set.
+        raise not_active("the share set was given up meanwhile: refresh again")
+    environment = caller.environment
+    outbox.emit(
+        organisation_id=str(environment.organisation_id),
+        type="quorate.wallet.share_set_activated",
+        data={
+            "data_type": "Wallet",
+            "environment_id": str(environment.pk),
+            "wallet_id": str(share_set.wallet_id),
+            "share_set_id": str(share_set.pk),
+        },
+    )
+    pubsub.notify([signer_key(environment.signer_id)])
+    caller.actor.did(
+        "wallet.share_set_activated",
+        f"wallet:{share_set.wallet_id}",
+        {"share_set": str(share_set.pk), "certificate_hash": share_set.certificate_hash},
+        environment.organisation_id,
+    )
+
+
+def _backup(share_set: ShareSet, location: Location) -> Backup:
+    backup, _ = Backup.objects.update_or_create(
+        share_set=share_set,
+        location=location.name,
+        external_id=location.external_id,
+        defaults={"party_id": location.party_id, "password_encrypted": location.password_encrypted},
+    )
+    return backup
+
+
+def _check_encrypted(caller: Caller, password_encrypted: bool) -> None:
+    # Dynamic's default password is the environment's id, which is public (R32).
+    if not (password_encrypted or caller.environment.custodial):
+        message = "passwordEncrypted: a backup needs a password that only the user knows"
+        raise WalletError(422, "backup_not_password_encrypted", message)
+
+
+def deny_delegation(*, caller: Caller, wallet: Wallet, denied: bool) -> Wallet:
+    """Record whether the user has denied delegated access to the wallet."""
+    Wallet.objects.filter(pk=wallet.pk).update(denies_delegated_access=denied)
+    wallet.denies_delegated_access = denied
+    return wallet

@@ -1,0 +1,67 @@
+"""Services that create wallet environments and manage the issuers of their users' tokens."""
+
+from django.db import transaction
+
+from quorate.waas.models import Environment, IssuerKey
+from vaults.actors import Actor
+from vaults.errors import invalid
+from vaults.models import Node, Organisation
+from vaults.text_validation import read_name
+from wire.user_token import Issuer, TokenError
+
+
+def create_environment(
+    *, actor: Actor, organisation: Organisation, name: str, signer: Node, custodial: bool = False
+) -> Environment:
+    """Create an environment whose server shares the node `signer` holds under its own rules.
+
+    Raises `ServiceError`.
+    """
+    name = read_name(name, field="name", max_length=100)
+    if signer.organisation_id not in (None, organisation.pk):
+        raise invalid("signer", "is a node of another organisation")
+    with transaction.atomic():
+        environment = Environment.objects.create(
+            organisation=organisation, name=name, signer=signer, custodial=custodial
+        )
+        detail = {"name": name, "signer": signer.pk, "custodial": custodial}
+        _audit(actor, "wallet_environment.created", environment, detail)
+    return environment
+
+
+def add_issuer(*, actor: Actor, environment: Environment, issuer: Issuer) -> IssuerKey:
+    """Accept tokens that this issuer key signs.
+
+    The wallet signer's operator must configure the issuer separately (R32).
+    """
+    with transaction.atomic():
+        key = IssuerKey.objects.create(
+            environment=environment,
+            issuer=issuer.name,
+            algorithm=issuer.algorithm,
+            public_key=issuer.public_key,
+            audience=issuer.audience,
+        )
+        detail = {"issuer": issuer.name, "key": key.pk}
+        _audit(actor, "wallet_environment.issuer_added", environment, detail)
+    return key
+
+
+def remove_issuer(*, actor: Actor, key: IssuerKey) -> None:
+    """Delete an issuer key, so that its tokens are rejected from now on."""
+    with transaction.atomic():
+        detail = {"issuer": key.issuer, "key": key.pk}
+        key.delete()
+        _audit(actor, "wallet_environment.issuer_removed", key.environment, detail)
+
+
+def read_issuer(name: str, algorithm: str, public_key: str, audience: str = "") -> Issuer:
+    """Validate an operator's input and return the issuer. Raises `ServiceError` 2006."""
+    try:
+        return Issuer(name, algorithm, public_key, audience)
+    except TokenError as error:
+        raise invalid("issuer", str(error)) from None
+
+
+def _audit(actor: Actor, event: str, environment: Environment, detail: dict[str, object]) -> None:
+    actor.did(event, f"wallet_environment:{environment.pk}", detail, environment.organisation_id)

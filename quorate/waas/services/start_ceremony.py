@@ -1,0 +1,317 @@
+"""Services that start wallet ceremonies, each in a room for the wallet signer and the user's parties."""
+
+from collections.abc import Mapping
+from datetime import timedelta
+from hashlib import sha256
+from typing import Any
+from uuid import UUID
+
+from django.conf import settings
+from django.db import IntegrityError, transaction
+from django.utils import timezone
+
+from chains.wallet_chains import ChainError, chain_named
+from mpc.encoding import tagged_hash
+from mpc.xpub import ExtendedPublicKey
+from quorate.relay import services as relay
+from quorate.runtime import db_clock, pubsub
+from quorate.waas.authentication import Caller
+from quorate.waas.errors import WalletError, malformed
+from quorate.waas.models import Ceremony, CeremonyState, ShareSet, ShareSetState, Wallet, WalletUser
+from quorate.waas.services.outcomes import RUNNING, expire, order_of
+from quorate.waas.share_layouts import Layout, check, layout_of
+from quorate.webhooks import outbox
+from vaults.errors import TooMany
+from wire.wallet_order import Operation, WalletOrder
+
+_RETRY_S = 10
+
+
+def create_wallet(
+    *,
+    caller: Caller,
+    chain: str,
+    address_type: str,
+    layout: Layout,
+    client_ids: list[str],
+    imported: bool = False,
+    once: str = "",
+) -> Ceremony:
+    """Create a wallet, and start the ceremony that generates its key or shares an `imported` key.
+
+    Repeating a request with the same `idempotency_key` returns the same ceremony. Raises `WalletError` 422.
+    """
+    operation = Operation.IMPORT if imported else Operation.CREATE
+    check(layout, client_ids)
+    try:
+        chain_named(chain, address_type)
+    except ChainError as error:
+        raise WalletError(422, error.code, str(error)) from None
+    try:
+        with transaction.atomic():
+            user, _ = WalletUser.objects.get_or_create(
+                environment=caller.environment, subject=caller.token.subject
+            )
+            wallet = Wallet.objects.create(
+                user=user, chain=chain, address_type=address_type, imported=imported
+            )
+            return _open(caller, wallet, operation, layout, client_ids=client_ids, once=once)
+    except IntegrityError:
+        existing = _before(caller, once)
+        if existing is None:
+            raise
+        return _same(existing, operation, layout, client_ids)
+
+
+def refresh(*, caller: Caller, wallet: Wallet, share_set: ShareSet) -> Ceremony:
+    """Start a key share refresh for the same parties, or return the pending refresh of this set."""
+    return _change(caller, wallet, Operation.REFRESH, share_set, layout_of(share_set), share_set.client_ids)
+
+
+def reshare(
+    *, caller: Caller, wallet: Wallet, share_set: ShareSet, layout: Layout, client_ids: list[str]
+) -> Ceremony:
+    """Start a reshare to another threshold or other client parties. Raises `WalletError` 422.
+
+    `client_ids` lists all client parties of the new set.
+    """
+    check(layout, client_ids)
+    staying = len({*client_ids} & {*share_set.client_ids}) + min(layout.server, share_set.server_shares)
+    if staying < share_set.threshold:
+        message = f"{share_set.threshold} holders of the old set must be in the new one, to hand the key on"
+        raise WalletError(422, "invalid_key_shares_length", message)
+    return _change(caller, wallet, Operation.RESHARE, share_set, layout, client_ids)
+
+
+def sign(
+    *,
+    caller: Caller,
+    wallet: Wallet,
+    share_set: ShareSet,
+    message: str,
+    formatted: bool,
+    address_type: str,
+    room_id: UUID | None,
+    once: str = "",
+) -> Ceremony:
+    """Start a ceremony in which t parties sign `message`. Raises `WalletError`.
+
+    `room_id` is a room that was created in advance, or None to create a new room.
+    """
+    try:
+        chain = wallet.on_chain(address_type)
+        chain.item(message, formatted=formatted, root=ExtendedPublicKey.parse(wallet.root_key, chain.curve))
+    except ChainError as error:
+        raise malformed("message", str(error)) from None
+    message_hash = sha256(message.encode()).hexdigest()
+    try:
+        with transaction.atomic():
+            return _open(
+                caller,
+                wallet,
+                Operation.SIGN,
+                share_set=share_set,
+                room_id=room_id,
+                once=once,
+                message=message,
+                message_hash=message_hash,
+                formatted=formatted,
+                address_type=address_type or wallet.address_type,
+            )
+    except IntegrityError:
+        existing = _before(caller, once)
+        if existing is None:
+            raise WalletError(422, "room_unusable", "roomId: the room was used before") from None
+        if (existing.wallet_id, order_of(existing).message_hash) != (wallet.pk, message_hash):
+            raise _other_call() from None
+        return existing
+
+
+def export(*, caller: Caller, wallet: Wallet, share_set: ShareSet, recipient: str) -> Ceremony:
+    """Start a ceremony that reveals the whole key to the user's party `recipient`.
+
+    The wallet counts as exported from this moment on (R19).
+    """
+    with transaction.atomic():
+        Wallet.objects.filter(pk=wallet.pk, exported_at=None).update(exported_at=timezone.now())
+        ceremony = _open(caller, wallet, Operation.EXPORT, share_set=share_set, recipient=recipient)
+        environment = caller.environment
+        outbox.emit(
+            organisation_id=str(environment.organisation_id),
+            type="quorate.wallet.exported",
+            data={
+                "data_type": "Wallet",
+                "environment_id": str(environment.pk),
+                "wallet_id": str(wallet.pk),
+                "recipient": recipient,
+            },
+        )
+    return ceremony
+
+
+def make_rooms(*, size: int, count: int) -> list[UUID]:
+    """Create rooms for later signatures. The first ceremony that names a room uses it up."""
+    return [relay.create_room(size=size).pk for _ in range(count)]
+
+
+def _change(
+    caller: Caller,
+    wallet: Wallet,
+    operation: Operation,
+    source: ShareSet,
+    layout: Layout,
+    client_ids: list[str],
+) -> Ceremony:
+    """Start a refresh or a reshare of `source`, or return the identical pending ceremony."""
+    expire(wallet=wallet)
+    if pending := _pending(wallet, operation, source, layout, client_ids):
+        # Replace the stored token, which is useless to the wallet signer if it expires before the signer
+        # joins.
+        Ceremony.objects.filter(pk=pending.pk, state=CeremonyState.WAITING).update(token=caller.text)
+        return pending
+    try:
+        with transaction.atomic():
+            return _open(caller, wallet, operation, layout, client_ids=client_ids, share_set=source)
+    except IntegrityError:
+        # A concurrent request created the pending set first, which the unique constraint detected.
+        pending = _pending(wallet, operation, source, layout, client_ids)
+        if pending is None:
+            raise
+        return pending
+
+
+def _pending(
+    wallet: Wallet, operation: Operation, source: ShareSet, layout: Layout, client_ids: list[str]
+) -> Ceremony | None:
+    """Return the wallet's pending ceremony if it makes the same change, or None if none is pending.
+
+    Raises `WalletError` 422 if a different change is pending (R24).
+    """
+    pending = Ceremony.objects.filter(new_set__wallet=wallet, new_set__state=ShareSetState.PENDING)
+    ceremony = pending.select_related("new_set", "wallet").first()
+    if ceremony is None:
+        return None
+    if ceremony.share_set_id != source.pk:
+        raise _busy(ceremony)
+    return _same(ceremony, operation, layout, client_ids)
+
+
+def _same(ceremony: Ceremony, operation: Operation, layout: Layout, client_ids: list[str]) -> Ceremony:
+    """Return `ceremony` if its operation, layout and parties match. Raises `WalletError` 422 if not."""
+    order = order_of(ceremony)
+    requested = (operation, layout.threshold, layout.server, sorted(client_ids))
+    if requested != (order.operation, order.threshold, order.server_shares, sorted(order.client_ids)):
+        raise _busy(ceremony)
+    return ceremony
+
+
+def _open(
+    caller: Caller,
+    wallet: Wallet,
+    operation: Operation,
+    layout: Layout | None = None,
+    *,
+    client_ids: list[str] | None = None,
+    share_set: ShareSet | None = None,
+    room_id: UUID | None = None,
+    once: str = "",
+    message: str = "",
+    **details: Any,
+) -> Ceremony:
+    """Create a ceremony with its room and its order, and notify the wallet signer.
+
+    `layout` describes the share set to create, if any. `details` are additional fields of the order.
+    """
+    now = db_clock.now()
+    _check_places(caller, wallet)
+    with transaction.atomic():
+        new_set = None
+        if layout is not None:
+            new_set = ShareSet.objects.create(
+                wallet=wallet,
+                threshold=layout.threshold,
+                client_shares=layout.client,
+                server_shares=layout.server,
+                until=now + timedelta(seconds=settings.QUORATE["WALLET_PENDING_S"]),
+            )
+        size = layout.size if layout else share_set.threshold if share_set else 0
+        room_id = room_id or relay.create_room(size=size).pk
+        order = WalletOrder(
+            operation=operation,
+            environment_id=str(caller.environment.pk),
+            wallet_id=str(wallet.pk),
+            room_id=str(room_id),
+            chain=wallet.chain,
+            imported=wallet.imported,
+            share_set=share_set.certificate_hash if share_set else "",
+            threshold=layout.threshold if layout else 0,
+            old_threshold=share_set.threshold if share_set and operation is Operation.RESHARE else 0,
+            client_ids=tuple(client_ids or ()),
+            server_shares=layout.server if layout else 0,
+            **{"address_type": wallet.address_type, **details},
+        )
+        ceremony = Ceremony.objects.create(
+            wallet=wallet,
+            signer=caller.environment.signer,
+            operation=operation,
+            share_set=share_set,
+            new_set=new_set,
+            room_id=room_id,
+            order=order.encode().decode(),
+            message=message,
+            token=caller.text,
+            once=_once(caller, once) if once else None,
+            expires_at=now + timedelta(seconds=settings.QUORATE["CEREMONY_DEADLINE_S"]),
+        )
+        pubsub.notify([signer_key(ceremony.signer_id)])
+        _audit(caller, ceremony, {"operation": operation.value, "room_id": str(room_id)})
+    return ceremony
+
+
+def _check_places(caller: Caller, wallet: Wallet) -> None:
+    """Raise `TooMany` if the user or the environment has too many open ceremonies.
+
+    Each open ceremony occupies parties of the wallet signer, which other applications may share.
+    """
+    signer = caller.environment.signer_id
+    running = Ceremony.objects.filter(signer=signer, state__in=RUNNING, expires_at__gt=db_clock.stamp())
+    for scope, ceremonies, limit in (
+        ("user", running.filter(wallet__user=wallet.user_id), "WALLET_CEREMONIES"),
+        (
+            "application",
+            running.filter(wallet__user__environment=caller.environment),
+            "ENVIRONMENT_CEREMONIES",
+        ),
+    ):
+        if (count := ceremonies.count()) >= settings.QUORATE[limit]:
+            raise TooMany(f"{count} ceremonies of this {scope} are open: finish or cancel one", _RETRY_S)
+
+
+def signer_key(node_id: str) -> str:
+    """Return the key on which new work for a wallet signer is announced (`quorate.runtime.pubsub`)."""
+    return f"wallet-signer:{node_id}"
+
+
+def _before(caller: Caller, idempotency_key: str) -> Ceremony | None:
+    """Return the ceremony that the caller started earlier with this idempotency key, or None."""
+    return Ceremony.objects.filter(once=_once(caller, idempotency_key)).first() if idempotency_key else None
+
+
+def _once(caller: Caller, name: str) -> str:
+    user = (str(caller.environment.pk), caller.token.subject, name)
+    return tagged_hash("quorate/wallet-call/v1", *(each.encode() for each in user)).hex()
+
+
+def _busy(ceremony: Ceremony) -> WalletError:
+    message = f"another {ceremony.operation} is pending in room {ceremony.room_id}: finish it or cancel it"
+    return WalletError(422, "ceremony_pending", message)
+
+
+def _other_call() -> WalletError:
+    return WalletError(422, "idempotency_mismatch", "x-idempotency-key: named another call before")
+
+
+def _audit(caller: Caller, ceremony: Ceremony, detail: Mapping[str, Any]) -> None:
+    caller.actor.did(
+        "wallet.ceremony_opened", f"wallet:{ceremony.wallet_id}", detail, caller.environment.organisation_id
+    )

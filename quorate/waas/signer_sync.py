@@ -1,0 +1,128 @@
+"""The sync request of a wallet signer, which reports on its ceremonies and receives new work.
+
+The signer trusts nothing in the response. It verifies the user's token and every party's signature itself
+(R32).
+"""
+
+from base64 import b64decode
+from dataclasses import dataclass, field
+
+from mpc.certificate import MAX_CERTIFICATE_BYTES
+from quorate.waas.models import Ceremony, ShareSet, ShareSetState
+from quorate.waas.services import outcomes
+from quorate.waas.services.outcomes import ReportRefused
+from tss.nodes import handlers
+from vaults.errors import invalid
+from vaults.models import Node
+from vaults.selectors import parse_id
+from wire.canonical_json import Json
+from wire.fields import Fields, WireError
+from wire.node_api_limits import MAX_CODE, MAX_REASON, MAX_WAIT_MS, MAX_WALLET_ITEMS
+from wire.room import MAX_PARTY_ID
+
+JOINED, SUCCEEDED, FAILED = "joined", "succeeded", "failed"
+
+
+@dataclass(frozen=True)
+class News:
+    """The work for a wallet signer: ceremonies to join, and newly activated share sets. Falsy when empty."""
+
+    ceremonies: list[Json] = field(default_factory=list)
+    activations: list[Json] = field(default_factory=list)
+
+    def __bool__(self) -> bool:
+        return bool(self.ceremonies or self.activations)
+
+
+@dataclass(frozen=True)
+class SignerCall:
+    """A sync request whose reports have been stored. `running` lists the ceremonies that the signer knows."""
+
+    node: Node
+    running: tuple[str, ...]
+    wait_ms: int
+    errors: list[Json]
+
+    def read(self) -> News:
+        """Return the ceremonies and activations that the signer has not seen yet."""
+        waiting = Ceremony.objects.filter(signer=self.node, state__in=outcomes.RUNNING)
+        sets = ShareSet.objects.filter(
+            state=ShareSetState.ACTIVE, wallet__user__environment__signer=self.node
+        )
+        return News(
+            [
+                {
+                    "ceremony_id": str(each.pk),
+                    "order": each.order,
+                    "message": each.message,
+                    "token": each.token,
+                }
+                for each in waiting.exclude(pk__in=self.running).order_by("created_at")[:MAX_WALLET_ITEMS]
+            ],
+            [
+                {
+                    "wallet_id": str(each.wallet_id),
+                    "share_set": each.certificate_hash,
+                    "token": each.activation_token,
+                }
+                for each in sets.exclude(activation_token="").order_by("activated_at")[:MAX_WALLET_ITEMS]
+            ],
+        )
+
+
+def take(request: handlers.Call) -> SignerCall:
+    """Authenticate a sync request and store its reports. An invalid report does not affect the others.
+
+    Raises `ServiceError` 2006, 2023 or 2024.
+    """
+    node = handlers.authenticate(request)
+    try:
+        fields = Fields(handlers.parse_body(request), "body")
+        software = fields.text("software", max_length=32)
+        wait_ms = fields.integer("wait_ms", high=MAX_WAIT_MS)
+        running = fields.texts("running", max_length=MAX_WALLET_ITEMS)
+        activated = fields.hexes("activated", 32, max_length=MAX_WALLET_ITEMS)
+        reports = fields.list("reports", max_length=MAX_WALLET_ITEMS)
+        fields.end()
+    except WireError as error:
+        raise invalid(error.field.removeprefix("body."), error.message) from None
+    handlers.seen(node, software)
+    signer_sets = ShareSet.objects.filter(wallet__user__environment__signer=node)
+    signer_sets.filter(certificate_hash__in=[each.hex() for each in activated]).update(activation_token="")
+    errors = []
+    for position, item in enumerate(reports):
+        try:
+            _report(node, Fields(item, f"reports[{position}]"))
+        except (WireError, ReportRefused) as error:
+            errors.append({"item": f"reports[{position}]", "message": str(error)})
+    return SignerCall(node, tuple(each for each in running if parse_id(each)), wait_ms, errors)
+
+
+def _report(node: Node, fields: Fields) -> None:
+    key = parse_id(fields.identifier("ceremony_id"))
+    state = fields.text("state", choices=(JOINED, SUCCEEDED, FAILED))
+    server_ids = list(fields.texts("server_ids", max_length=100))
+    new_server_ids = list(fields.texts("new_server_ids", max_length=100))
+    certificate = _base64(fields)
+    code = fields.text("code", max_length=MAX_CODE, empty=True)
+    detail = fields.text("detail", max_length=MAX_REASON, empty=True)
+    party = fields.text("party", max_length=MAX_PARTY_ID, empty=True)
+    fields.end()
+    ceremonies = Ceremony.objects.filter(signer=node).select_related("wallet", "new_set")
+    ceremony = ceremonies.filter(pk=key).first() if key else None
+    if ceremony is None:
+        raise ReportRefused("this signer has no such ceremony")
+    if state == JOINED:
+        outcomes.joined(ceremony=ceremony, server_ids=server_ids, new_server_ids=new_server_ids)
+    elif state == SUCCEEDED:
+        outcomes.succeeded(ceremony=ceremony, certificate=certificate)
+    else:
+        outcomes.failed(ceremony=ceremony, code=code, detail=detail, party=party)
+
+
+def _base64(fields: Fields) -> bytes:
+    text = fields.text("certificate", max_length=4 * MAX_CERTIFICATE_BYTES // 3 + 4, empty=True)
+    try:
+        return b64decode(text, validate=True)
+    except ValueError:
+        raise WireError(fields.path("certificate"), "must be base64") from None

@@ -1,0 +1,12 @@
+"""Celery tasks for wallets. A late task does no harm, because requests check the deadlines themselves."""
+
+from celery import shared_task
+
+from quorate.waas.services import outcomes
+
+
+@shared_task(name="waas.tasks.sweep")
+def sweep() -> None:
+    """Expire overdue ceremonies and pending share sets, and delete old ceremonies."""
+    outcomes.expire()
+    outcomes.forget_old()

@@ -1,0 +1,235 @@
+"""API views for webhook endpoints, events and delivery attempts."""
+
+from django.utils import timezone
+
+from quorate.webhooks import representation, responses, selectors, services, signing
+from quorate.webhooks.api.schemas import DELIVERY_STATUS, ENDPOINT_STATUS, EVENT_TYPE
+from quorate.webhooks.catalogue import ALL, COMPATIBLE
+from quorate.webhooks.models import Delivery, DeliveryStatus, EndpointStatus, WebhookEndpoint
+from vaults.api.base import ApiView, Call
+from vaults.api.operations import Operation, Parameter, choice, ref
+from vaults.api.pagination import page
+from vaults.api.schemas import PAGE_PARAMETERS
+from vaults.api.timestamps import moment
+from vaults.errors import bad_status
+from vaults.responses import Page
+
+_TAG = "Webhooks"
+_DEFAULT_OVERLAP_HOURS = 24
+
+
+class EndpointListView(ApiView):
+    @Operation(
+        "webhook.read",
+        "List webhook endpoints",
+        _TAG,
+        (
+            Parameter("status", ENDPOINT_STATUS, "Filter by status"),
+            Parameter("event_type", EVENT_TYPE, "Filter by subscribed event type"),
+            *PAGE_PARAMETERS,
+        ),
+    )
+    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookEndpoint]:
+        rows = selectors.endpoints(
+            organisation=call.organisation,
+            statuses=_parse_statuses(call, EndpointStatus.values),
+            event_types=call.choices("event_type", ALL),
+        )
+        return page(rows, call, total=selectors.total(rows), shape=representation.endpoint)
+
+    @Operation(
+        "webhook.edit",
+        "Create a webhook endpoint",
+        _TAG,
+        body=ref("NewWebhookEndpoint"),
+        description="The URL must start with https:// and resolve to a public address.",
+    )
+    def handle_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+        body = call.body()
+        endpoint = services.create_endpoint(
+            actor=call.actor,
+            organisation=call.organisation,
+            url=body.text("url"),
+            subscribed_events=body.strings("subscribed_events", max_length=len(ALL)) or (),
+            description=body.optional_text("description"),
+        )
+        return representation.endpoint(endpoint)
+
+
+class EndpointDetailView(ApiView):
+    @Operation("webhook.read", "Get a webhook endpoint", _TAG)
+    def handle_get(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+        return representation.endpoint(_get_endpoint(call, ids))
+
+    @Operation("webhook.edit", "Update a webhook endpoint", _TAG, body=ref("WebhookEndpointChange"))
+    def handle_put(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+        endpoint = _get_endpoint(call, ids)
+        body = call.body()
+        fields = body.fields()
+        changed = services.update_endpoint(
+            actor=call.actor,
+            endpoint=endpoint,
+            subscribed_events=body.strings("subscribed_events", max_length=len(ALL)),
+            status=body.optional_text("status"),
+            # An empty string clears the description; null leaves it unchanged.
+            description=None if fields.get("description") is None else body.optional_text("description"),
+        )
+        return representation.endpoint(changed)
+
+
+class EndpointSecretView(ApiView):
+    """The keys that verify deliveries. Not part of Cobo's API.
+
+    POST responses never contain them, because those responses are stored for repeated requests.
+    """
+
+    @Operation("webhook.edit", "Get the keys that verify deliveries", _TAG)
+    def handle_get(self, call: Call, **ids: str) -> responses.WebhookSecret:
+        endpoint = _get_endpoint(call, ids)
+        current, *previous = signing.valid_secrets(endpoint, timezone.now())
+        result: responses.WebhookSecret = {
+            "secret": current.secret,
+            "public_key": current.public_key,
+            "previous": [_serialize_keys(secrets) for secrets in previous],
+        }
+        if upcoming := signing.coming_secrets(endpoint):
+            result["next"] = _serialize_keys(upcoming)
+        return result
+
+
+class RotateSecretView(ApiView):
+    """Secret rotation; the old secrets stay valid for an overlap period. Not part of Cobo's API."""
+
+    @Operation(
+        "webhook.edit", "Rotate an endpoint's secrets", _TAG, body=ref("WebhookRotation"), body_required=False
+    )
+    def handle_post(self, call: Call, **ids: str) -> responses.WebhookEndpoint:
+        endpoint = _get_endpoint(call, ids)
+        hours = call.optional_body().optional_integer("overlap_hours")
+        rotated = services.rotate_secret(
+            actor=call.actor,
+            endpoint=endpoint,
+            overlap_hours=_DEFAULT_OVERLAP_HOURS if hours is None else hours,
+        )
+        return representation.endpoint(rotated)
+
+
+class ResendSinceView(ApiView):
+    """Redelivery of all events that an endpoint missed in a period. Not part of Cobo's API."""
+
+    @Operation("webhook.resend", "Resend the events missed in a period", _TAG, body=ref("WebhookReplay"))
+    def handle_post(self, call: Call, **ids: str) -> responses.ResendResult:
+        endpoint = _get_endpoint(call, ids)
+        body = call.body()
+        until = body.optional_integer("until")
+        count = services.resend_since(
+            actor=call.actor,
+            endpoint=endpoint,
+            since=moment("since", body.integer("since")),
+            until=None if until is None else moment("until", until),
+            delivered=body.boolean("delivered"),
+        )
+        return {"resent": count}
+
+
+class EventListView(ApiView):
+    @Operation(
+        "webhook.read",
+        "List an endpoint's events",
+        _TAG,
+        (
+            Parameter("status", DELIVERY_STATUS, "Filter by status"),
+            Parameter("type", EVENT_TYPE, "Filter by type"),
+            *PAGE_PARAMETERS,
+        ),
+    )
+    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
+        rows = selectors.deliveries(
+            endpoint=_get_endpoint(call, ids),
+            statuses=_parse_statuses(call, DeliveryStatus.values),
+            types=call.choices("type", ALL),
+        )
+        return page(rows, call, total=selectors.total(rows), shape=representation.event)
+
+
+class EventDetailView(ApiView):
+    @Operation("webhook.read", "Get an event of an endpoint", _TAG)
+    def handle_get(self, call: Call, **ids: str) -> responses.WebhookEvent:
+        return representation.event(_get_delivery(call, ids))
+
+
+class AttemptListView(ApiView):
+    @Operation("webhook.read", "List an event's delivery attempts", _TAG, PAGE_PARAMETERS)
+    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookAttempt]:
+        rows = selectors.attempts(_get_delivery(call, ids))
+        return page(rows, call, total=selectors.total(rows), shape=representation.attempt)
+
+
+class EventRetryView(ApiView):
+    @Operation("webhook.resend", "Retry an undelivered event", _TAG)
+    def handle_post(self, call: Call, **ids: str) -> responses.RetryResult:
+        services.resend(actor=call.actor, delivery=_get_delivery(call, ids))
+        return {"retried": True}
+
+
+class EventResendView(ApiView):
+    """Redelivery of one event, even if it was already delivered. Not part of Cobo's API."""
+
+    @Operation("webhook.resend", "Resend an event", _TAG)
+    def handle_post(self, call: Call, **ids: str) -> responses.WebhookEvent:
+        delivery = services.resend(actor=call.actor, delivery=_get_delivery(call, ids), delivered=True)
+        return representation.event(delivery)
+
+
+class EventTypeListView(ApiView):
+    """The event types. As in Cobo's API, the response is a plain array."""
+
+    @Operation(
+        None,
+        "List event types",
+        _TAG,
+        (Parameter("native", choice("true", "false"), "Include the types that Cobo does not have"),),
+    )
+    def handle_get(self, call: Call, **ids: str) -> responses.WebhookDefinitions:
+        types = ALL if call.query("native") == "true" else COMPATIBLE
+        return [{"event_type": type, "description": text} for type, text in types.items()]
+
+
+class TestEventView(ApiView):
+    @Operation("webhook.edit", "Send a test event", _TAG, body=ref("WebhookTest"))
+    def handle_post(self, call: Call, **ids: str) -> responses.TriggerResult:
+        body = call.body()
+        services.send_test(
+            actor=call.actor,
+            organisation=call.organisation,
+            type=body.text("event_type"),
+            override=body.document("override_data"),
+        )
+        return {"triggered": True}
+
+
+class CallbackMessageListView(ApiView):
+    """An empty list of callback messages, because Quorate has no API callbacks (docs/api.md)."""
+
+    @Operation("callback.read", "List API callback messages (always empty)", _TAG)
+    def handle_get(self, call: Call, **ids: str) -> Page[responses.WebhookEvent]:
+        return {"data": [], "pagination": {"before": "", "after": "", "total_count": 0}}
+
+
+def _serialize_keys(secrets: signing.Secrets) -> responses.WebhookKeys:
+    return {"secret": secrets.secret, "public_key": secrets.public_key}
+
+
+def _get_endpoint(call: Call, ids: dict[str, str]) -> WebhookEndpoint:
+    return selectors.get_endpoint(organisation=call.organisation, endpoint_id=ids["endpoint_id"])
+
+
+def _get_delivery(call: Call, ids: dict[str, str]) -> Delivery:
+    return selectors.get_delivery(endpoint=_get_endpoint(call, ids), event_id=ids["event_id"])
+
+
+def _parse_statuses(call: Call, choices: list[str]) -> list[str]:
+    values = call.queries("status")
+    if not set(values) <= set(choices):
+        raise bad_status(choices)
+    return values

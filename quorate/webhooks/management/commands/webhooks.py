@@ -1,0 +1,91 @@
+"""The command `manage.py webhooks (list | secret | rotate-secret | resend | test)`."""
+
+from datetime import datetime
+from typing import Any
+
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+from django.utils import timezone
+from django.utils.dateparse import parse_datetime
+
+from quorate.webhooks import representation, selectors, services, signing
+from quorate.webhooks.models import WebhookEndpoint
+from vaults.management.command_helpers import find_organisation, print_json, service_errors, shell_actor
+
+
+class Command(BaseCommand):
+    help = "Look after webhook endpoints: their state and secrets, deliveries made again, test events."
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        subcommands = parser.add_subparsers(dest="act", required=True)
+        listing = subcommands.add_parser("list")
+        secret = subcommands.add_parser("secret", help="what its deliveries are verified with")
+        rotate = subcommands.add_parser("rotate-secret")
+        resend = subcommands.add_parser("resend", help="what the endpoint missed since a time")
+        test = subcommands.add_parser("test", help="deliver a test event to whoever subscribes to its type")
+        for subparser in (listing, secret, rotate, resend, test):
+            subparser.add_argument("--organisation", required=True, help="its id")
+        for subparser in (secret, rotate, resend):
+            subparser.add_argument("--endpoint", required=True, help="its id")
+        rotate.add_argument("--overlap-hours", type=int, default=24)
+        resend.add_argument("--since", required=True, help="ISO 8601, with a time zone")
+        resend.add_argument("--delivered", action="store_true", help="also what has arrived")
+        test.add_argument("--type", required=True)
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        handlers = {
+            "list": _list,
+            "secret": _secret,
+            "rotate-secret": _rotate_secret,
+            "resend": _resend,
+            "test": _test,
+        }
+        with service_errors():
+            print_json(self.stdout, **handlers[options["act"]](options))
+
+
+def _list(options: dict[str, Any]) -> dict[str, Any]:
+    rows = selectors.endpoints(organisation=find_organisation(options["organisation"]))
+    return {"endpoints": [representation.endpoint(row) for row in rows.order_by("created_at")]}
+
+
+def _secret(options: dict[str, Any]) -> dict[str, Any]:
+    secrets = signing.signer_of(_endpoint(options), timezone.now()).secrets[0]
+    return {"secret": secrets.secret, "public_key": secrets.public_key}
+
+
+def _rotate_secret(options: dict[str, Any]) -> dict[str, Any]:
+    rotated = services.rotate_secret(
+        actor=shell_actor(), endpoint=_endpoint(options), overlap_hours=options["overlap_hours"]
+    )
+    return dict(representation.endpoint(rotated))
+
+
+def _resend(options: dict[str, Any]) -> dict[str, Any]:
+    count = services.resend_since(
+        actor=shell_actor(),
+        endpoint=_endpoint(options),
+        since=_moment(options["since"]),
+        delivered=options["delivered"],
+    )
+    return {"resent": count}
+
+
+def _test(options: dict[str, Any]) -> dict[str, Any]:
+    organisation = find_organisation(options["organisation"])
+    event = services.send_test(actor=shell_actor(), organisation=organisation, type=options["type"])
+    return {"event_id": str(event.event_id)}
+
+
+def _endpoint(options: dict[str, Any]) -> WebhookEndpoint:
+    organisation = find_organisation(options["organisation"])
+    return selectors.get_endpoint(organisation=organisation, endpoint_id=options["endpoint"])
+
+
+def _moment(text: str) -> datetime:
+    try:
+        moment = parse_datetime(text)
+    except ValueError:
+        moment = None
+    if moment is None or moment.tzinfo is None:
+        raise CommandError("--since must be a time like 2026-11-27T10:00:00Z")
+    return moment

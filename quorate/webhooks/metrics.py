@@ -1,0 +1,47 @@
+"""Prometheus metrics of webhook deliveries."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+from django.db.models import Count, Min
+from django.utils import timezone
+from prometheus_client.core import GaugeMetricFamily, Metric
+
+from quorate.webhooks.models import Attempt, Delivery, WebhookEndpoint
+
+# Only this many of the newest attempts are counted, which keeps the metric cheap on a busy coordinator.
+_MAX_ATTEMPTS = 10_000
+_HOUR = timedelta(hours=1)
+
+
+def collect() -> Iterator[Metric]:
+    """Yield metrics for open deliveries, the longest delay, endpoints by status and recent attempts."""
+    # This reads only the few open deliveries, however many have been completed.
+    open_deliveries = Delivery.objects.filter(next_attempt_at__isnull=False)
+    totals = open_deliveries.aggregate(count=Count("pk"), oldest=Min("next_attempt_at"))
+    yield GaugeMetricFamily("quorate_deliveries_open", "Deliveries still to be made.", totals["count"])
+    overdue_seconds = (timezone.now() - totals["oldest"]).total_seconds() if totals["oldest"] else 0.0
+    yield GaugeMetricFamily(
+        "quorate_delivery_oldest_due_seconds",
+        "How long a delivery has been due, the oldest one.",
+        max(0.0, overdue_seconds),
+    )
+    endpoints = GaugeMetricFamily("quorate_webhook_endpoints", "Endpoints by status.", labels=["status"])
+    for status, count in WebhookEndpoint.objects.order_by().values_list("status").annotate(Count("pk")):
+        endpoints.add_metric([status], count)
+    yield endpoints
+    yield _attempts()
+
+
+def _attempts() -> Metric:
+    newest = Attempt.objects.order_by("-pk").values_list("pk", flat=True).first() or 0
+    recent = Attempt.objects.filter(pk__gt=newest - _MAX_ATTEMPTS, created_at__gte=timezone.now() - _HOUR)
+    counts = dict(recent.order_by().values_list("success").annotate(Count("pk")))
+    gauge = GaugeMetricFamily(
+        "quorate_delivery_attempts_hour",
+        f"Attempts to deliver in the last hour, of the newest {_MAX_ATTEMPTS}.",
+        labels=["result"],
+    )
+    for result, success in (("success", True), ("failure", False)):
+        gauge.add_metric([result], counts.get(success, 0))
+    return gauge

@@ -1,0 +1,66 @@
+"""Serializers that build `quorate.webhooks.responses` from models, for API responses and deliveries."""
+
+from quorate.webhooks import responses
+from quorate.webhooks.models import Attempt, Delivery, DeliveryStatus, OutboxEvent, WebhookEndpoint
+from quorate.webhooks.retries import MAX_TRIES
+from vaults.representation import milliseconds
+
+
+def endpoint(row: WebhookEndpoint) -> responses.WebhookEndpoint:
+    return {
+        "endpoint_id": str(row.pk),
+        "url": row.url,
+        "description": row.description,
+        "subscribed_events": row.subscribed_events,
+        "status": row.status,
+        "created_timestamp": milliseconds(row.created_at),
+        "updated_timestamp": milliseconds(row.updated_at),
+        "disabled_reason": row.disabled_reason,
+        "failing_since_timestamp": milliseconds(row.failing_since) if row.failing_since else None,
+        "previous_secret_until_timestamp": (
+            milliseconds(row.previous_secret_until) if row.previous_secret_until else None
+        ),
+    }
+
+
+def event_fields(event: OutboxEvent) -> responses.EventFields:
+    """Return the fields that an event has in deliveries, in lists and in the event stream."""
+    version = event.resource_version
+    return {
+        "event_id": str(event.event_id),
+        "created_timestamp": milliseconds(event.created_at),
+        "type": event.type,
+        "data": event.data,
+        "sequence": event.sequence,
+        # An object without its own version uses the event's sequence number, which also increases.
+        "resource_version": event.sequence if version is None else version,
+    }
+
+
+def payload(event: OutboxEvent, url: str) -> responses.WebhookPayload:
+    """Return the body of a delivery, which is the same in every attempt."""
+    return {**event_fields(event), "url": url}
+
+
+def event(row: Delivery) -> responses.WebhookEvent:
+    """Serialize an event with the status of its delivery. Reads `event` and `endpoint`."""
+    retry: responses.RetrySchedule = {}
+    if row.status == DeliveryStatus.RETRYING and row.next_attempt_at is not None:
+        retry["next_retry_timestamp"] = milliseconds(row.next_attempt_at)
+        retry["retries_left"] = MAX_TRIES - row.tries
+    return {**payload(row.event, row.endpoint.url), "status": row.status, **retry}
+
+
+def attempt(row: Attempt) -> responses.WebhookAttempt:
+    """Serialize a delivery attempt. Reads `delivery` with its event and endpoint."""
+    return {
+        "id": str(row.pk),
+        "created_timestamp": milliseconds(row.created_at),
+        "request_headers": row.request_headers,
+        "request_body": payload(row.delivery.event, row.delivery.endpoint.url),
+        "response_body": row.response_body,
+        "response_status_code": row.response_status_code,
+        "response_time": row.response_time,
+        "success": row.success,
+        "failure_reason": row.failure_reason,
+    }

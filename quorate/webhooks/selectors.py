@@ -1,0 +1,78 @@
+"""Queries for webhook endpoints, deliveries and attempts, scoped to their organisation."""
+
+import uuid
+from collections.abc import Collection
+from functools import reduce
+from operator import or_
+from typing import Any
+
+from django.db.models import Exists, OuterRef, Q, QuerySet
+
+from quorate.runtime import db_clock
+from quorate.runtime.leases import free
+from quorate.webhooks.models import Attempt, Delivery, EndpointStatus, WebhookEndpoint
+from vaults.errors import not_found
+from vaults.models import Organisation
+from vaults.selectors import parse_id
+
+# The totals of events and attempts are capped at this number.
+MAX_TOTAL = 10_000
+
+
+def endpoints(
+    *, organisation: Organisation, statuses: Collection[str] = (), event_types: Collection[str] = ()
+) -> "QuerySet[WebhookEndpoint]":
+    """Return an organisation's endpoints, optionally only those with one of `statuses` or `event_types`."""
+    rows = WebhookEndpoint.objects.filter(organisation_id=organisation.pk)
+    if statuses:
+        rows = rows.filter(status__in=statuses)
+    # Search the JSON text, because SQLite has no other way to look into a list. The quotes prevent one type
+    # from matching part of another.
+    conditions = [Q(subscribed_events__icontains=f'"{event_type}"') for event_type in event_types]
+    return rows.filter(reduce(or_, conditions)) if conditions else rows
+
+
+def get_endpoint(*, organisation: Organisation, endpoint_id: str) -> WebhookEndpoint:
+    """Return the organisation's endpoint with this id. Raises ServiceError 2028 if there is none."""
+    key = parse_id(endpoint_id)
+    row = endpoints(organisation=organisation).filter(pk=key).first() if key else None
+    if row is None:
+        raise not_found("webhook endpoint")
+    return row
+
+
+def deliveries(
+    *, endpoint: WebhookEndpoint, statuses: Collection[str] = (), types: Collection[str] = ()
+) -> "QuerySet[Delivery]":
+    """Return an endpoint's deliveries with their events, optionally filtered by status and event type."""
+    rows = Delivery.objects.filter(endpoint=endpoint).select_related("event", "endpoint")
+    if statuses:
+        rows = rows.filter(status__in=statuses)
+    return rows.filter(type__in=types) if types else rows
+
+
+def get_delivery(*, endpoint: WebhookEndpoint, event_id: str) -> Delivery:
+    """Return the delivery of an event to the endpoint. Raises ServiceError 2028 if there is none."""
+    key = parse_id(event_id)
+    row = deliveries(endpoint=endpoint).filter(event__event_id=key).first() if key else None
+    if row is None:
+        raise not_found("webhook event")
+    return row
+
+
+def attempts(delivery: Delivery) -> "QuerySet[Attempt]":
+    """Return all attempts of a delivery."""
+    rows = Attempt.objects.filter(delivery=delivery)
+    return rows.select_related("delivery__event", "delivery__endpoint")
+
+
+def total(rows: "QuerySet[Any]") -> int:
+    """Count the rows up to MAX_TOTAL, so that the cost of a total does not grow with the list."""
+    return min(MAX_TOTAL, rows.order_by()[: MAX_TOTAL + 1].count())
+
+
+def due_endpoints(limit: int = 500) -> list[uuid.UUID]:
+    """Return the ids of the active endpoints that have due deliveries and are not leased by a worker."""
+    due = Delivery.objects.filter(endpoint=OuterRef("pk"), next_attempt_at__lte=db_clock.stamp())
+    rows = WebhookEndpoint.objects.filter(free(), Exists(due), status=EndpointStatus.ACTIVE)
+    return list(rows.values_list("pk", flat=True)[:limit])

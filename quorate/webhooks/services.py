@@ -1,0 +1,243 @@
+"""Services that manage webhook endpoints and their secrets, resend deliveries and send test events.
+
+Each service takes an explicit actor, runs as one transaction that writes its audit row last, and raises
+ServiceError on failure.
+"""
+
+import json
+from collections.abc import Mapping, Sequence
+from datetime import datetime, timedelta
+from typing import Any
+
+from django.db import transaction
+from django.db.models import F
+from django.utils import timezone
+
+from quorate.runtime import db_clock
+from quorate.webhooks import outbox, selectors, ssrf
+from quorate.webhooks.catalogue import ALL
+from quorate.webhooks.delivery_results import give_up
+from quorate.webhooks.models import Delivery, DeliveryStatus, EndpointStatus, OutboxEvent, WebhookEndpoint
+from quorate.webhooks.sample_events import sample
+from vaults.actors import Actor
+from vaults.errors import bad_status, invalid, missing, wrong_state
+from vaults.models import Organisation
+from vaults.text_validation import check_text
+
+MAX_ENDPOINTS = 50
+MAX_OVERLAP_HOURS = 7 * 24
+MAX_RESENT = 10_000
+MAX_DESCRIPTION = 500
+_MAX_OVERRIDE = 16 * 1024
+
+
+def create_endpoint(
+    *,
+    actor: Actor,
+    organisation: Organisation,
+    url: str,
+    subscribed_events: Sequence[str],
+    description: str = "",
+) -> WebhookEndpoint:
+    """Create an active endpoint.
+
+    Only the text of the URL is checked, because no DNS lookup may happen inside a transaction. Raises
+    ServiceError 2003 or 2006 for an invalid field, or 2029 if there are too many active endpoints.
+    """
+    try:
+        ssrf.check(url)
+    except ssrf.Refused as error:
+        raise invalid("url", str(error)) from None
+    _check_events(subscribed_events)
+    check_text(description, field="description", max_length=MAX_DESCRIPTION)
+    _check_room(organisation.pk)
+    with transaction.atomic():
+        endpoint = WebhookEndpoint.objects.create(
+            organisation_id=organisation.pk,
+            url=url,
+            description=description,
+            subscribed_events=list(subscribed_events),
+        )
+        _audit(
+            actor, "created", endpoint, {"host": ssrf.target_of(url).host, "events": list(subscribed_events)}
+        )
+    return endpoint
+
+
+def update_endpoint(
+    *,
+    actor: Actor,
+    endpoint: WebhookEndpoint,
+    subscribed_events: Sequence[str] | None = None,
+    status: str = "",
+    description: str | None = None,
+) -> WebhookEndpoint:
+    """Update the given fields of an endpoint. Deactivating an endpoint fails its pending deliveries.
+
+    Raises ServiceError 2006 for an invalid field, or 2029 if there are too many active endpoints.
+    """
+    changes: dict[str, Any] = {}
+    if subscribed_events is not None:
+        _check_events(subscribed_events)
+        changes["subscribed_events"] = list(subscribed_events)
+    if status:
+        if status not in EndpointStatus.values:
+            raise bad_status(EndpointStatus.values)
+        changes["status"] = status
+    if description is not None:
+        changes["description"] = check_text(description, field="description", max_length=MAX_DESCRIPTION)
+    if status == EndpointStatus.ACTIVE and endpoint.status != status:
+        _check_room(endpoint.organisation_id)
+        changes |= {"failing_since": None, "disabled_reason": ""}
+    with transaction.atomic():
+        rows = WebhookEndpoint.objects.filter(pk=endpoint.pk)
+        rows.update(**changes, updated_at=timezone.now())
+        if status == EndpointStatus.INACTIVE:
+            give_up(endpoint)
+        _audit(
+            actor, "updated", endpoint, {name: changes[name] for name in changes if name != "failing_since"}
+        )
+    endpoint.refresh_from_db()
+    return endpoint
+
+
+def rotate_secret(*, actor: Actor, endpoint: WebhookEndpoint, overlap_hours: int) -> WebhookEndpoint:
+    """Switch the endpoint to new signing secrets. The old secrets also sign for `overlap_hours` (W06).
+
+    Raises ServiceError 2006 for an invalid overlap, or 2029 after a concurrent rotation.
+    """
+    if not 0 <= overlap_hours <= MAX_OVERLAP_HOURS:
+        raise invalid("overlap_hours", f"must be between 0 and {MAX_OVERLAP_HOURS}")
+    until = timezone.now() + timedelta(hours=overlap_hours)
+    with transaction.atomic():
+        unchanged = WebhookEndpoint.objects.filter(
+            pk=endpoint.pk, secret_generation=endpoint.secret_generation
+        )
+        rotated = unchanged.update(
+            secret_generation=F("secret_generation") + 1,
+            previous_secret_until=until,
+            updated_at=timezone.now(),
+        )
+        if rotated != 1:
+            raise wrong_state("somebody else rotated the secret meanwhile; read it again")
+        _audit(actor, "secret_rotated", endpoint, {"overlap_hours": overlap_hours})
+    endpoint.refresh_from_db()
+    return endpoint
+
+
+def resend(*, actor: Actor, delivery: Delivery, delivered: bool = False) -> Delivery:
+    """Retry a delivery now, with a fresh retry schedule and the same webhook-id (W10).
+
+    A successful delivery is resent only if `delivered` is true. Raises ServiceError 2029.
+    """
+    endpoint = delivery.endpoint
+    _check_active(endpoint)
+    if delivery.status == DeliveryStatus.SUCCESS and not delivered:
+        raise wrong_state("the event has been delivered: only Retrying and Failed ones are retried")
+    with transaction.atomic():
+        _due_now(Delivery.objects.filter(pk=delivery.pk))
+        outbox.ring(endpoint)
+        _audit(actor, "resent", endpoint, {"event_id": str(delivery.event.event_id)})
+    delivery.refresh_from_db()
+    return delivery
+
+
+def resend_since(
+    *,
+    actor: Actor,
+    endpoint: WebhookEndpoint,
+    since: datetime,
+    until: datetime | None = None,
+    delivered: bool = False,
+) -> int:
+    """Resend the events that an endpoint missed in a time range, and return their number (W10).
+
+    This includes events from while the endpoint was inactive. If `delivered` is true, successful deliveries
+    are resent as well. Raises ServiceError 2006 if the range is empty or has too many events, or 2029 if the
+    endpoint is inactive.
+    """
+    _check_active(endpoint)
+    end = until or timezone.now()
+    if since >= end:
+        raise invalid("since", "must be before until, and in the past")
+    events = OutboxEvent.objects.filter(
+        organisation_id=endpoint.organisation_id, created_at__gte=since, created_at__lt=end
+    )
+    existing = Delivery.objects.filter(endpoint=endpoint, created_at__gte=since, created_at__lt=end)
+    if not delivered:
+        existing = existing.exclude(status=DeliveryStatus.SUCCESS)
+    missed = events.filter(type__in=endpoint.subscribed_events).exclude(deliveries__endpoint=endpoint)
+    with transaction.atomic():
+        missed_events = list(missed.order_by("sequence")[: MAX_RESENT + 1])
+        if len(missed_events) + existing.count() > MAX_RESENT:
+            raise invalid(
+                "since", f"more than {MAX_RESENT} events: give an earlier until, then go on from there"
+            )
+        resent = _due_now(existing)
+        for event in missed_events:
+            outbox.address(event, [endpoint])
+        outbox.ring(endpoint)
+        detail = {"since": since.isoformat(), "until": end.isoformat(), "count": resent + len(missed_events)}
+        _audit(actor, "resent", endpoint, detail)
+    return resent + len(missed_events)
+
+
+def send_test(
+    *, actor: Actor, organisation: Organisation, type: str, override: Mapping[str, Any] | None = None
+) -> OutboxEvent:
+    """Send a test event to every active endpoint that subscribes to `type`.
+
+    `override` replaces fields of the sample data. Raises ServiceError 2006 for invalid input, or 2029 if no
+    active endpoint subscribes to the type.
+    """
+    if type not in ALL:
+        raise invalid("event_type", "is not a type of event; list the event definitions")
+    text = json.dumps(dict(override or {}))
+    if len(text) > _MAX_OVERRIDE or "\\u0000" in text:
+        raise invalid("override_data", f"must have at most {_MAX_OVERRIDE} bytes, and no U+0000")
+    defaults = sample(type)
+    data = defaults | dict(override or {}) | {name: defaults[name] for name in ("data_type", "test")}
+    active = selectors.endpoints(
+        organisation=organisation, statuses=[EndpointStatus.ACTIVE], event_types=[type]
+    )
+    if not active.exists():
+        raise wrong_state("no active endpoint subscribes to this type of event")
+    with transaction.atomic():
+        event = outbox.emit(organisation_id=str(organisation.pk), type=type, data=data)
+        actor.did(
+            "webhook_event.test_sent", f"webhook_event:{event.event_id}", {"type": type}, organisation.pk
+        )
+    return event
+
+
+def _due_now(rows: Any) -> int:
+    """Make the deliveries due now with a fresh retry schedule, and return their number."""
+    resent: int = rows.update(status=DeliveryStatus.RETRYING, tries=0, next_attempt_at=db_clock.stamp())
+    return resent
+
+
+def _check_events(types: Sequence[str]) -> None:
+    if not types:
+        raise missing("subscribed_events")
+    for position, type in enumerate(types):
+        if type not in ALL:
+            raise invalid(
+                f"subscribed_events[{position}]", "is not a type of event; list the event definitions"
+            )
+    if len(set(types)) != len(types):
+        raise invalid("subscribed_events", "names a type twice")
+
+
+def _check_room(organisation_id: Any) -> None:
+    active = WebhookEndpoint.objects.filter(organisation_id=organisation_id, status=EndpointStatus.ACTIVE)
+    if active.count() >= MAX_ENDPOINTS:
+        raise wrong_state(f"an organisation has at most {MAX_ENDPOINTS} active endpoints")
+
+
+def _check_active(endpoint: WebhookEndpoint) -> None:
+    if endpoint.status != EndpointStatus.ACTIVE:
+        raise wrong_state("the endpoint is inactive: make it active first")
+
+
+def _audit(actor: Actor, act: str, endpoint: WebhookEndpoint, detail: Mapping[str, Any]) -> None:
+    actor.did(f"webhook_endpoint.{act}", f"webhook_endpoint:{endpoint.pk}", detail, endpoint.organisation_id)

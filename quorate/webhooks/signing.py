@@ -1,0 +1,111 @@
+"""Webhook signatures in two formats: Cobo's, and Standard Webhooks (v1 HMAC and v1a Ed25519).
+
+An endpoint's secrets are derived from the coordinator's response signing key, the endpoint's id and a
+generation number, so neither the database nor its backups contain them. Rotation increments the generation
+(docs/webhooks.md).
+"""
+
+import base64
+import hmac
+import re
+from dataclasses import dataclass
+from datetime import datetime
+
+from django.conf import settings
+from nacl.signing import SigningKey
+
+from mpc.encoding import tagged_hash
+from quorate.webhooks.models import WebhookEndpoint
+from vaults.api.signatures import sign_answer
+
+_TAG = "quorate/webhook-secret/v1"
+_PREFIX = "whsec_"
+_MASK = "[secret]"
+_SECRETS = re.compile(r"wh(sec|sk)_[A-Za-z0-9+/=_-]+")
+
+
+@dataclass(frozen=True)
+class Secrets:
+    """The signing keys of one generation of an endpoint."""
+
+    hmac_key: bytes  # 32 bytes.
+    signing_key: SigningKey
+
+    @property
+    def secret(self) -> str:
+        """Return the shared secret with which the receiver verifies v1. Its owner can also forge v1."""
+        return _PREFIX + base64.b64encode(self.hmac_key).decode()
+
+    @property
+    def public_key(self) -> str:
+        """Return the public key with which the receiver verifies v1a. It cannot forge signatures."""
+        return f"whpk_{base64.b64encode(bytes(self.signing_key.verify_key)).decode()}"
+
+    def sign(self, message: bytes) -> str:
+        """Return the v1 and v1a signatures of `message` in the format of the webhook-signature header."""
+        v1 = base64.b64encode(hmac.digest(self.hmac_key, message, "sha256")).decode()
+        v1a = base64.b64encode(self.signing_key.sign(message).signature).decode()
+        return f"v1,{v1} v1a,{v1a}"
+
+
+def secrets_of(endpoint: WebhookEndpoint, generation: int, key: str = "RESPONSE_SIGNING_KEY") -> Secrets:
+    """Derive the secrets of one generation of an endpoint. `key` names the setting that holds the seed."""
+    seed: bytes = settings.QUORATE[key]
+    root = tagged_hash(_TAG, seed, endpoint.pk.bytes, generation.to_bytes(8, "big"))
+    return Secrets(
+        hmac.digest(root, b"v1", "sha256"),
+        SigningKey(hmac.digest(root, b"v1a", "sha256")),
+    )
+
+
+@dataclass(frozen=True)
+class Signer:
+    """A signer for the deliveries to one endpoint, with the secrets that were valid when it was created."""
+
+    site_key: SigningKey
+    secrets: tuple[Secrets, ...]
+
+    def headers(self, *, event_id: str, body: bytes, now: datetime) -> dict[str, str]:
+        """Return the signature headers for one attempt. The id is the event's, but the timestamp is `now`."""
+        milliseconds = str(int(now.timestamp() * 1000))
+        seconds = str(int(now.timestamp()))
+        message = b".".join((event_id.encode(), seconds.encode(), body))
+        return {
+            "BIZ-TIMESTAMP": milliseconds,
+            "BIZ-RESP-SIGNATURE": sign_answer(self.site_key, body, milliseconds),
+            "webhook-id": event_id,
+            "webhook-timestamp": seconds,
+            "webhook-signature": " ".join(generation.sign(message) for generation in self.secrets),
+        }
+
+    def masked(self, text: str) -> str:
+        """Mask the endpoint's secrets in `text`, because a receiver's error page may echo them (W12)."""
+        text = _SECRETS.sub(_MASK, text)
+        for generation in self.secrets:
+            text = text.replace(generation.secret.removeprefix(_PREFIX), _MASK)
+        return text
+
+
+def valid_secrets(endpoint: WebhookEndpoint, now: datetime) -> tuple[Secrets, ...]:
+    """Return the endpoint's current secrets, then the previous ones during their overlap period (W06)."""
+    generations = [endpoint.secret_generation]
+    if endpoint.previous_secret_until is not None and now < endpoint.previous_secret_until:
+        generations.append(endpoint.secret_generation - 1)
+    return tuple(secrets_of(endpoint, generation) for generation in generations)
+
+
+def coming_secrets(endpoint: WebhookEndpoint) -> Secrets | None:
+    """Return the secrets that become current when the coordinator switches to its next response signing key.
+
+    Return None if no next key is configured.
+    """
+    if settings.QUORATE["NEXT_RESPONSE_SIGNING_KEY"] is None:
+        return None
+    return secrets_of(endpoint, endpoint.secret_generation, "NEXT_RESPONSE_SIGNING_KEY")
+
+
+def signer_of(endpoint: WebhookEndpoint, now: datetime) -> Signer:
+    """Return a signer with every secret that the receiver may be using: current, previous and upcoming."""
+    response_key = SigningKey(settings.QUORATE["RESPONSE_SIGNING_KEY"])
+    upcoming = coming_secrets(endpoint)
+    return Signer(response_key, (*valid_secrets(endpoint, now), *((upcoming,) if upcoming else ())))

@@ -1,0 +1,23 @@
+"""Celery tasks for webhooks. Each task is safe to run twice or to be lost."""
+
+import uuid
+
+from celery import shared_task
+
+from quorate.runtime import task_queue
+from quorate.webhooks import delivery_pool, node_presence, selectors
+from quorate.webhooks.outbox import DELIVER
+
+
+@shared_task(name=DELIVER)
+def deliver(endpoint_id: str) -> None:
+    """Pass an endpoint to the thread pool that sends its due deliveries."""
+    delivery_pool.dispatch(uuid.UUID(endpoint_id))
+
+
+@shared_task(name="webhooks.tasks.sweep")
+def sweep() -> None:
+    """Enqueue unattended endpoints with due deliveries, and announce nodes that went online or offline."""
+    for endpoint_id in selectors.due_endpoints():
+        task_queue.call(DELIVER, str(endpoint_id))
+    node_presence.announce_changes()

@@ -1,6 +1,0 @@
-from django.apps import AppConfig
-
-
-class RpcConfig(AppConfig):
-    name = "rpc"
-    verbose_name = "tools"

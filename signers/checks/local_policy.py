@@ -1,0 +1,322 @@
+"""The node's local rules in DIR/policy.toml. A request that no rule allows is refused.
+
+The file has these entries (signers/checks/policy.example.toml is a full example):
+
+* `version`: 3. An automatic Sign rule needs `requesters`, and `per_day` or `texts_only`; a passkey rule must
+  name its recipients. Version 2 requires none of this. In version 1, rules have no spending limits and
+  automatic rules also sign what cannot be decoded, as they did when such files were written.
+* `demo`: true lifts R11 for a first run on one machine. It is refused unless the coordinator's address is
+  loopback.
+* `passkey_alone`: the request types for which a passkey vote on the coordinator's page is enough (R10). The
+  default is none, and Export and Erase are never allowed.
+* `introductions`: the ids of the vaults, or ["*"], in which other holders may introduce a node that the
+  operator has not pinned (R5, `signers/checks/introduced_nodes.py`). The default is none.
+* `[[rule]]`: the rules. The first rule that matches a request decides.
+
+A rule has these entries:
+
+* `types`: request types, for example ["KeyGen"].
+* `vaults`, `organisations`: ids in any letter case, or ["*"] for all.
+* `minimum_threshold`: the lowest threshold, at least 2, of a group in which this node takes part.
+* `delay`: the seconds, at most 7 days, between first seeing a request and approving it, so that others can
+  object (R17). The default is 0.
+* `action`: "ask" (the operator approves each request on the node or with a code that the node sent, R33),
+  "node" (only on the node), "auto" (the node approves by itself, within the limits of R11) or "passkey" (a
+  passkey on the coordinator's page is enough for payments within `to` and `most`, R33).
+* For Sign only: `schemes` and, for ECDSA, `hash_algos` (default: all); `paths`, the keys at or below which
+  the node may sign (default: ["m"], all keys); `bare_digests`, which allows blind signing of digests and of
+  messages that hide one (R18; default: false). A request with a caller's tweak needs the path "m", because a
+  tweak can lead from any key to any other.
+* For Sign only, the spending limits (`signers/checks/spending_limits.py`): `to`, `most`, `per_day`, `fee`,
+  `hours`, `requesters`, `texts_only`.
+"""
+
+from dataclasses import dataclass, replace
+from dataclasses import fields as members
+from itertools import product
+from pathlib import Path
+from typing import Annotated, Any, Self
+
+from chains.amounts import Amounts
+from chains.decoders.effects import Unknown
+from signers.checks.fee_limits import DEFAULT_FEES
+from signers.checks.signing_conditions import Signing
+from signers.checks.spending_limits import ANYBODY, Limits, Wanted, refusal
+from signers.checks.toml_file import Table, ids, parse, read_toml, tables, texts
+from signers.coordinator.transport import is_loopback
+from signers.errors import NodeError, Refusal
+from wire.fields import Fields, WireError
+from wire.intent import ERASE, EXPORT, MAX_LIFETIME_MS, REFRESH, SIGN, TYPES, Intent
+from wire.record import integer, text
+
+ASK, AUTO, ON_NODE, BY_PASSKEY = "ask", "auto", "node", "passkey"
+POLICY_FILE = "policy.toml"
+# R11: only these types may be approved automatically. They give no share to a node that is not already a
+# certified holder in that role, lower no threshold and change no rule.
+MAY_BE_AUTO = (REFRESH, SIGN)
+# R10, R11: these types must be approved on the node. The coordinator's page could show a Refresh and have an
+# Export signed, after which nothing is left to protect. An Erase cannot be undone either.
+ON_NODE_ONLY = (EXPORT, ERASE)
+_BY_PASSKEY = tuple(type for type in TYPES if type not in ON_NODE_ONLY)
+MAX_DELAY_S = MAX_LIFETIME_MS // 1000
+
+
+@dataclass(frozen=True, kw_only=True)
+class Rule(Signing, Limits):
+    """One `[[rule]]` of policy.toml: which requests the node takes part in, and how they are approved."""
+
+    types: Annotated[tuple[str, ...], texts(TYPES)]
+    vaults: Annotated[tuple[str, ...], ids()]
+    organisations: Annotated[tuple[str, ...], ids()] = ("*",)
+    minimum_threshold: Annotated[int, integer(low=2)] = 2
+    delay: Annotated[int, integer(high=MAX_DELAY_S)] = 0
+    action: Annotated[str, text(choices=(ASK, AUTO, ON_NODE, BY_PASSKEY))]
+
+    def concerns(self, intent: Intent) -> bool:
+        """Return whether the rule matches the intent, without regard to its spending limits."""
+        return (
+            intent.type in self.types
+            and ("*" in self.vaults or intent.vault_id in self.vaults)
+            and ("*" in self.organisations or intent.organisation_id in self.organisations)
+            and (intent.sign is None or self.allows(intent.sign))
+            and (self.bare_digests or not _forbidden(intent))
+        )
+
+    @property
+    def pays_unattended(self) -> bool:
+        """Return whether the rule signs payments that its holder has not seen on the node's own channel."""
+        return self.action in (AUTO, BY_PASSKEY) and SIGN in self.types
+
+    @property
+    def fee_limit(self) -> Amounts | None:
+        """Return the maximum fee for each coin. Rules that pay unattended have `DEFAULT_FEES` unless they set
+        `fee`.
+        """
+        if self.fee is None and self.pays_unattended and self.for_payments:
+            return DEFAULT_FEES
+        return super().fee_limit
+
+    def fits(self, request: Wanted) -> bool:
+        """Return whether all spending limits of the rule allow the request now."""
+        return (
+            self.pays(request)
+            and self.accepts_requester(request)
+            and self.affords(request)
+            and self.affords_fees(request)
+            and self.opens_at(request) <= request.now
+        )
+
+    def takes(self, other: "Rule", type: str, vault: str, organisation: str) -> bool:
+        """Return whether this rule matches every request of this type, vault and organisation that `other`
+        matches.
+        """
+        return (
+            type in self.types
+            and bool({"*", vault} & {*self.vaults})
+            and bool({"*", organisation} & {*self.organisations})
+            and (type != SIGN or self._signs_all_of(other))
+        )
+
+    def _signs_all_of(self, other: "Rule") -> bool:
+        """Return whether this rule matches every Sign request that `other` matches."""
+        # Automatic rules skip payloads that cannot be decoded, so these still reach the other rule.
+        skips_undecoded = self.action == AUTO and other.action != AUTO and not other.for_payments
+        return self.allows_all_of(other) and self.leaves_nothing_of(other) and not skips_undecoded
+
+    def check(self, fields: Fields) -> None:
+        """Validate the combination of the rule's entries after parsing. Raises WireError."""
+        limits = [each.name for each in members(Signing) if getattr(self, each.name) != each.default]
+        limits += self.limits
+        if limits and SIGN not in self.types:
+            raise WireError(fields.path(limits[0]), "unknown entry, but for Sign")
+        if self.action == BY_PASSKEY and (self.types != (SIGN,) or self.to is None or self.most is None):
+            raise WireError(fields.path("action"), f'"{BY_PASSKEY}" is for Sign alone, with `to` and `most`')
+        if self.texts_only and self.for_payments:
+            raise WireError(fields.path("texts_only"), "excludes `to`, `most` and `per_day`: write two rules")
+        # A misspelt coin in `most` pays nothing, but in `fee` it would leave the higher default in force.
+        coins = {coin.lower(): coin for coin in DEFAULT_FEES}
+        for symbol in self.fee or ():
+            if (coin := coins.get(symbol.lower(), symbol)) != symbol:
+                raise WireError(f"{fields.path('fee')}.{symbol}", f"must be written {coin}")
+
+    def gaps(self) -> dict[str, str]:
+        """Return the entries of this rule that version 3 does not accept, each with the reason and its
+        remedy.
+        """
+        problems = {}
+        if self.action == AUTO and SIGN in self.types:
+            if self.requesters is None:
+                problems["requesters"] = (
+                    "is missing, so a compromised coordinator can ask for anything that this rule signs:"
+                    ' list the public keys of your API clients, or write ["*"] to accept that'
+                )
+            if self.per_day is None and not self.texts_only:
+                problems["per_day"] = (
+                    "is missing, so payments and fees can be repeated until the vault is empty:"
+                    " set a daily limit, or `texts_only = true` for a rule that pays nothing"
+                )
+        if self.action == BY_PASSKEY and ANYBODY in (self.to or ()):
+            problems["to"] = (
+                'has "*", so a compromised coordinator can show one recipient and have another paid:'
+                ' name the recipients, or use action = "ask"'
+            )
+        return problems
+
+
+@dataclass(frozen=True)
+class Policy(Table):
+    """The parsed policy.toml of a node. It is not the vault policy, which the holders approve together."""
+
+    LATEST = 3
+
+    version: Annotated[int, integer(low=1, high=3)] = 1
+    demo: bool = False
+    passkey_alone: Annotated[tuple[str, ...], texts(_BY_PASSKEY)] = ()
+    introductions: Annotated[tuple[str, ...], ids()] = ()
+    rules: Annotated[tuple[Rule, ...], tables(Rule, "rule")] = ()
+
+    @classmethod
+    def from_fields(cls, fields: Fields) -> Self:
+        policy = super().from_fields(fields)
+        if policy.version < 3:
+            return policy
+        # With an explicit `fee`, a coin that has no default pays no fee until the rule names it.
+        rules = (
+            replace(rule, fee={}) if rule.fee is None and rule.fee_limit is not None else rule
+            for rule in policy.rules
+        )
+        return replace(policy, rules=tuple(rules))
+
+    def lets_introduce(self, vault_id: str) -> bool:
+        """Return whether other holders may introduce nodes in this vault."""
+        return bool({"*", vault_id} & {*self.introductions})
+
+    def idle(self, own_organisation: str) -> dict[int, str]:
+        """Return the position of each rule that can never match a request, with the reason.
+
+        `own_organisation` is the node's organisation id, or "" if the node is not enrolled yet.
+        """
+        reasons = {}
+        for position, rule in enumerate(self.rules):
+            lists = {"types": rule.types, "vaults": rule.vaults, "organisations": rule.organisations}
+            if empty := next((name for name, values in lists.items() if not values), ""):
+                reasons[position] = f"`{empty}` is empty"
+            elif rule.requesters == () and rule.types == (SIGN,):
+                reasons[position] = "`requesters` is empty"
+            elif own_organisation and not {"*", own_organisation} & {*rule.organisations}:
+                reasons[position] = f"this node is of organisation {own_organisation}"
+            elif all(
+                any(earlier.takes(rule, *kind) for earlier in self.rules[:position])
+                for kind in product(*lists.values())
+            ):
+                reasons[position] = "all that it fits is decided by rules before it: move it up"
+        return reasons
+
+    def rule_for(self, request: Wanted) -> Rule:
+        """Return the first rule that matches the request.
+
+        Raises Refusal: no_rule, bare_digest, gives_account_away, threshold_below_floor, or `NOT_NOW` if a
+        rule will match later.
+        """
+        intent = request.intent
+        applicable = [rule for rule in self.rules if rule.concerns(intent)]
+        candidates = [rule for rule in applicable if self._reads(rule, request)]
+        rule = next((rule for rule in candidates if intent.sign is None or rule.fits(request)), None)
+        if rule is None and candidates:
+            raise refusal(candidates, request)
+        if rule is None and applicable and request.changes_owners:
+            raise Refusal(
+                "no_rule",
+                'no automatic rule changes who controls a Safe: add a rule with action = "ask" (R34)',
+            )
+        if rule is None and applicable:
+            raise Refusal(
+                "no_rule",
+                "no automatic rule signs what this node cannot read, and no rule asks its operator (R34)",
+            )
+        if rule is None and (reason := _forbidden(intent)):
+            raise Refusal(
+                "gives_account_away", f"{reason}; no rule in policy.toml has `bare_digests = true` (R34)"
+            )
+        if rule is None and intent.sign is not None and intent.sign.opaque:
+            raise Refusal(
+                "bare_digest",
+                f"a message is {intent.sign.opaque[0]}: nobody here sees what it stands for, and no rule in"
+                " policy.toml has `bare_digests = true` (R18)",
+            )
+        if rule is None:
+            raise Refusal(
+                "no_rule",
+                f"no rule in policy.toml allows {intent.type} in vault {intent.vault_id}: default deny",
+            )
+        # An Erase is measured by the Main group's threshold, so that the minimum does not protect a weak
+        # group from being erased.
+        threshold = (intent.source if intent.source and intent.type == ERASE else intent.target).threshold
+        if threshold < rule.minimum_threshold:
+            raise Refusal(
+                "threshold_below_floor",
+                f"{threshold} holders would do, the rule here wants {rule.minimum_threshold}",
+            )
+        return rule
+
+    def _reads(self, rule: Rule, request: Wanted) -> bool:
+        """Return whether the request is decoded well enough for this rule to decide it (R34).
+
+        Only automatic rules are restricted. They never change a Safe's owners.
+        """
+        batch = request.intent.sign
+        if rule.action != AUTO or batch is None:
+            return True
+        if request.changes_owners:
+            return False
+        if self.version == 1:
+            # Version 1 is older than payloads, so its rules were never meant to cover them.
+            return rule.bare_digests or not batch.payloads
+        return request.is_read
+
+    def check(self, fields: Fields) -> None:
+        """Validate the rules against the file's version after parsing. Raises WireError."""
+        for position, rule in enumerate(self.rules):
+            if self.version == 1 and rule.limits:
+                raise WireError(f"rule[{position}].{rule.limits[0]}", "needs version = 2 or 3")
+            if self.version >= 3 and (gap := next(iter(rule.gaps().items()), None)):
+                raise WireError(f"rule[{position}].{gap[0]}", gap[1])
+
+
+def _forbidden(intent: Intent) -> str:
+    """Return why a payload is too dangerous for a rule without `bare_digests`, or "" if none is."""
+    effects = (effect for each in intent.readings for effect in each.effects)
+    return next((each.why for each in effects if isinstance(each, Unknown) and each.forbidden), "")
+
+
+EMPTY = Policy()
+
+
+def load_policy(path: Path, coordinator_url: str) -> Policy:
+    """Read and validate policy.toml. A missing file gives the empty policy, which refuses everything.
+
+    Raises NodeError: bad_policy (which names the entry), auto_not_allowed (R11), demo_needs_loopback.
+    """
+    return _checked(read_toml(path, Policy) or EMPTY, coordinator_url)
+
+
+def parse_policy(document: dict[str, Any], coordinator_url: str) -> Policy:
+    """Validate an already parsed TOML document as a policy. It raises the same errors as `load_policy`."""
+    return _checked(parse(document, Policy), coordinator_url)
+
+
+def _checked(policy: Policy, coordinator_url: str) -> Policy:
+    """Return the policy after checking that it approves automatically only what R11 or demo mode allows."""
+    if policy.demo and not is_loopback(coordinator_url):
+        raise NodeError(
+            "demo_needs_loopback", "demo = true works only with a coordinator on this machine (R11)"
+        )
+    for position, rule in enumerate(policy.rules):
+        forbidden = sorted(set(rule.types) - set(MAY_BE_AUTO))
+        if rule.action == AUTO and forbidden and not policy.demo:
+            raise NodeError(
+                "auto_not_allowed",
+                f"rule[{position}].action: {', '.join(forbidden)} gives shares to new holders or changes who"
+                ' decides, so a person approves it (R11): use "ask"',
+            )
+    return policy

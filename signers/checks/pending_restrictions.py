@@ -1,0 +1,83 @@
+"""Restrictions from governance changes that this node has approved but not verified yet (R12, R16).
+
+Until the node verifies such a change, it cannot know whether the old or the new state is the true one, so it
+allows only what both allow. As with a freeze, the restriction covers the requests that use the key or hand it
+on. The requests that repair a vault stay possible.
+"""
+
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from signers.checks.intent_checks import check_allowed
+from signers.checks.local_policy import Policy, Rule
+from signers.checks.spending_limits import Wanted
+from signers.checks.vote_counting import check_votes
+from signers.errors import Refusal
+from signers.store.pending_changes import PendingChange
+from signers.store.store import Store
+from wire.freeze import STOPPED
+from wire.intent import RETIRED, SIGN, Intent
+from wire.manifest import Manifest
+from wire.vault_policy import VaultPolicy
+
+
+def changes_for(store: Store, intent: Intent) -> list[PendingChange]:
+    """Return the pending changes that restrict this request."""
+    return store.pending_changes.of_vault(intent.vault_id) if intent.type in STOPPED else []
+
+
+@contextmanager
+def _under(change: PendingChange) -> Iterator[None]:
+    """Report a refusal in this block as the consequence of the pending change, and name the way out."""
+    try:
+        yield
+    except Refusal as refusal:
+        raise Refusal(
+            "pending_change",
+            f"this node approved request {change.request_id} and has not verified its outcome (if it failed,"
+            f" run `changes lift {change.request_id}` on this node). After that change: {refusal.message}",
+        ) from None
+
+
+def rules_after(changes: Iterable[PendingChange], policy: Policy, request: Wanted) -> list[Rule]:
+    """Return the local rule that would decide the request under each pending vault policy.
+
+    Raises Refusal pending_change if a change would forbid the request.
+    """
+    rules = []
+    for change in changes:
+        with _under(change):
+            if new_policy := _check_change(change, request.intent, request.now):
+                rules.append(policy.rule_for(replace(request, book=new_policy.book)))
+    return rules
+
+
+def check_votes_after(
+    changes: Iterable[PendingChange], intent: Intent, manifest: Manifest, approved: Collection[str]
+) -> None:
+    """Check that the approvals would be enough under each pending vault policy. Raises Refusal."""
+    for change in changes:
+        if change.new_policy:
+            with _under(change):
+                check_votes(intent, manifest, VaultPolicy.parse(change.new_policy.encode()), approved)
+
+
+def _check_change(change: PendingChange, intent: Intent, now: int) -> VaultPolicy | None:
+    """Check that the request would be allowed after the change, and return the new policy, if there is one.
+
+    `now` is in Unix milliseconds. Raises Refusal.
+    """
+    if change.new_policy:
+        policy = VaultPolicy.parse(change.new_policy.encode())
+        check_allowed(policy, intent)
+        # The coordinator sets every expiry by the old policy, so only the request's age can be compared.
+        if now >= intent.not_before + policy.request_lifetime:
+            raise Refusal("expired", "the request has expired")
+        return policy
+    uses_old_main = intent.source is not None and intent.source.group_id == change.main_group_id
+    if uses_old_main and change.parsed_intent.original_main == RETIRED:
+        raise Refusal("source_retired", f"group {change.main_group_id} is retired")
+    if uses_old_main and intent.type != SIGN:
+        raise Refusal("source_not_main", f"group {change.main_group_id} is no longer the Main group")
+    return None

@@ -1,0 +1,258 @@
+"""Commands that manage the node itself: init, info, enrol, run, log, policy, clock and change-password."""
+
+import json
+from collections.abc import Collection, Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+
+import click
+
+from mpc.certificate import Certificate
+from signers import __version__
+from signers.checks.fee_limits import DEFAULT_FEES
+from signers.checks.local_policy import AUTO, POLICY_FILE, Rule, load_policy
+from signers.cli.context import Context, pass_context
+from signers.coordinator.transport import check_url
+from signers.daemon import run_node
+from signers.errors import NodeError, plain, utc
+from signers.store.anchors import holders_of
+from signers.store.identity import Fingerprint
+from signers.store.store import Store, clock
+from signers.workflow.node import create_node
+from wire.address_book import Book
+from wire.intent import SIGN
+from wire.quorum_overlap import overlap_warning
+
+
+@click.command()
+@click.option(
+    "--kind", type=click.Choice(["api", "service"]), default="api", help="service: run by the coordinator."
+)
+@pass_context
+def init(context: Context, kind: str) -> None:
+    """Create a new node identity.
+
+    Its keys never leave this node.
+    """
+    with context.store(create=True) as store:
+        if store.initialised:
+            raise NodeError("already_initialised", "this folder already holds a node")
+        create_node(store, context.new_secret(), kind)
+        _print_identity(store)
+
+
+@click.command()
+@click.option("--json", "as_json", is_flag=True, help="The holder card, to give to other operators.")
+@click.option("--qr", is_flag=True, help="The node id as a QR code.")
+@pass_context
+def info(context: Context, as_json: bool, qr: bool) -> None:
+    """Show this node's ID and fingerprint.
+
+    Needs no password.
+    """
+    with context.store() as store:
+        if as_json:
+            click.echo(json.dumps(store.card().to_json(), sort_keys=True))
+            return
+        _print_identity(store)
+        if qr:
+            card = store.card()
+            click.echo(Fingerprint.of(card.signing_key, card.encryption_key).qr())
+
+
+@click.command()
+@click.argument("url")
+@click.argument("code")
+@pass_context
+def enrol(context: Context, url: str, code: str) -> None:
+    """Enrol this node with a coordinator.
+
+    URL is the coordinator's address, and CODE is a one-time enrolment code.
+    """
+    with context.node() as node:
+        name = node.enrol(url, code)
+        click.echo(plain(f"enrolled at {url} as {name}"))
+
+
+@click.command()
+@click.option(
+    "--coordinator", default="", help="Where the coordinator is now, if it has moved since enrolment."
+)
+@pass_context
+def run(context: Context, coordinator: str) -> None:
+    """Run the node and process requests until stopped."""
+    with context.store() as store:
+        store.card()
+        if coordinator:
+            store.set_setting("coordinator", check_url(coordinator))
+        run_node(store, context.secret(store), context.state)
+
+
+@click.command()
+@pass_context
+def log(context: Context) -> None:
+    """Print this node's log of refusals, aborts and warnings.
+
+    Needs no password.
+    """
+    with context.store() as store:
+        for entry in store.log_entries():
+            moment = datetime.fromtimestamp(entry.time / 1000, UTC).isoformat(timespec="seconds")
+            click.echo(f"{moment}  {entry.code}  {entry.message}")
+
+
+@click.command()
+@pass_context
+def policy(context: Context) -> None:
+    """Validate DIR/policy.toml and show what it allows.
+
+    Needs no password.
+    """
+    with context.store() as store:
+        rules = load_policy(context.state / POLICY_FILE, store.setting("coordinator"))
+        idle = rules.idle(store.setting("organisation_id"))
+        anchors = [each.anchor for each in store.anchors.all()]
+        policies = {each.vault_id: store.requests.policy(each.policy_hash) for each in anchors}
+        overlaps = list(_overlap_warnings(store))
+    known_vaults = {"*", *policies}
+    if rules.version == 1 and rules.rules:
+        click.echo(
+            "WARNING: in a file with version = 1 no rule limits payments, and automatic ones sign also what"
+            " nobody can read. Write version = 3: its rules have `requesters`, `to`, `most`, `per_day`,"
+            " `fee` and `hours`."
+        )
+    if rules.demo:
+        click.echo("DEMO POLICY: this node approves by itself what a person should approve (R11).")
+    for position, rule in enumerate(rules.rules):
+        scope = f"vaults {', '.join(rule.vaults)}; organisations {', '.join(rule.organisations)}"
+        click.echo(f"rule {position}: {rule.action} for {', '.join(rule.types)}; {scope}; ", nl=False)
+        click.echo(f"at least {rule.minimum_threshold} holders needed")
+        if rule.limits:
+            click.echo(f"  {rule.in_words}")
+        governing = [each for vault, each in policies.items() if {"*", vault} & {*rule.vaults}]
+        books = [each.book for each in governing if each is not None]
+        # Names can be checked only if the node has received the policy of every vault that the rule covers.
+        unknown = rule.unknown_in(books) if books and len(books) == len(governing) else ""
+        if reason := idle.get(position) or unknown:
+            click.echo(f"  WARNING: it never fits: {reason}")
+        for warning in _left_open(rule, books):
+            click.echo(f"  WARNING: {warning}")
+        for vault, group, warning in () if rule.for_any_requester else overlaps:
+            if {"*", vault} & {*rule.vaults}:
+                click.echo(f"  WARNING: group {group} of vault {vault}: {warning}")
+        for vault in sorted({*rule.vaults} - known_vaults):
+            click.echo(f"  this node has no key of vault {vault}: is that its id?")
+    if rules.passkey_alone:
+        click.echo(f"A passkey of this holder is enough for: {', '.join(rules.passkey_alone)} (R10).")
+    if SIGN in rules.passkey_alone:
+        click.echo(
+            "  WARNING: a compromised coordinator can show one payment and have any other signed that an"
+            ' "ask" rule fits: remove Sign from `passkey_alone`, and write a rule with action = "passkey"'
+        )
+    if rules.introductions:
+        scope = ", ".join(rules.introductions)
+        click.echo(
+            f"Holders of a vault's key may introduce others whom you have not pinned: vaults {scope} (R5)."
+        )
+    click.echo("Everything else is refused (default deny).")
+
+
+def _left_open(rule: Rule, books: Collection[Book]) -> Iterator[str]:
+    """Yield a warning for each way in which a compromised coordinator could abuse `rule`."""
+    for entry, gap in rule.gaps().items():
+        yield f"`{entry}` {gap}"
+    fees = {*(rule.fee or ())}
+    for symbol in sorted(fees.difference(DEFAULT_FEES, *(book.coins(fees) for book in books))):
+        yield f"`fee` names {symbol}, but this node knows no chain with fees in {symbol}: check the symbol"
+    if not rule.pays_unattended:
+        return
+    if rule.action == AUTO and rule.requesters is not None and rule.for_any_requester:
+        yield "a compromised coordinator can ask for anything that this rule signs, every day"
+    if rule.fee_limit is None:
+        if not rule.texts_only:
+            yield "it limits no fee, and a fee alone can take everything"
+        return
+    named = {*(rule.most or ()), *(rule.per_day or ())}
+    for coin in sorted({coin for book in books for coin in book.coins(named)} - {*rule.fee_limit}):
+        effect = "all of its limit can be spent as a fee" if rule.fee is None else "no fee in it is allowed"
+        yield f"{coin} has no default fee limit, so {effect}: add {coin} to `fee`"
+
+
+def _overlap_warnings(store: Store) -> Iterator[tuple[str, str, str]]:
+    """Yield vault id, group id and warning for each group of this node whose quorums overlap too little."""
+    own_card = store.card()
+    kinds = {each.node_id: each.kind for each in store.pins.all()} | {own_card.node_id: own_card.kind}
+    for share in store.shares.active():
+        if share.role == "recovery":
+            continue
+        certificate = Certificate.parse(share.certificate)
+        holders = holders_of(certificate)
+        cards = {each: store.cards.newest(each) for each in holders}
+        services = sum((card.kind if card else kinds.get(each)) == "service" for each, card in cards.items())
+        if warning := overlap_warning(certificate.statement.context.threshold, len(holders), services):
+            yield share.vault_id, share.group_id, warning
+
+
+@click.group("clock")
+def clock_commands() -> None:
+    """Manage the protection against clock rollback.
+
+    The node records the latest time that it has seen. While the clock is behind that time, the node does
+    nothing except backups (R15).
+    """
+
+
+@clock_commands.command("reset")
+@pass_context
+def reset_clock(context: Context) -> None:
+    """Trust the system clock again after it ran ahead.
+
+    Asks for confirmation first.
+    """
+    with context.node() as node:
+        click.echo(f"The clock of this machine says {utc(clock())}.")
+        click.confirm("Does another clock, not of this machine, say the same?", abort=True)
+        node.store.reset_clock()
+    click.echo("reset; a running node goes on by itself")
+
+
+@click.command("change-password")
+@click.option("--new-password-file", type=click.Path(path_type=Path))
+@click.option("--new-key-file", type=click.Path(path_type=Path), help="Made if it is not there.")
+@click.option("--new-key-command", default="", help="Prints the new key, which exists.")
+@pass_context
+def change_password(
+    context: Context, new_password_file: Path | None, new_key_file: Path | None, new_key_command: str
+) -> None:
+    """Change the password or key that unlocks this node.
+
+    The node's data key is encrypted again with the new password or key.
+    """
+    new_options = Context(password_file=new_password_file, key_file=new_key_file, key_command=new_key_command)
+    with context.store() as store:
+        old = context.secret(store)
+        store.keyring().unlock(old)
+        if not new_options.names_secret:
+            click.echo("The new one:", err=True)
+        store.save_keyring(store.keyring().reseal(old, new_options.new_secret()))
+        store.log("password_changed", "the node's data key was sealed under another password or key")
+    click.echo("changed")
+
+
+def _print_identity(store: Store) -> None:
+    card = store.card()
+    click.echo(Fingerprint.of(card.signing_key, card.encryption_key).lines())
+    click.echo(f"{'kind':<13}{card.kind}, software {__version__}")
+    click.echo(f"{'coordinator':<13}{store.setting('coordinator') or '(not enrolled)'}")
+
+
+COMMANDS: tuple[click.Command, ...] = (
+    init,
+    info,
+    enrol,
+    run,
+    log,
+    policy,
+    clock_commands,
+    change_password,
+)

@@ -1,0 +1,69 @@
+"""The reader of the coordinator's stream of pushed events, which runs in a background thread."""
+
+import time
+from collections.abc import Iterator
+from queue import Empty, SimpleQueue
+
+from signers import threads
+from signers.coordinator.responses import News
+from signers.coordinator.transport import MAX_ANSWER_BYTES, TransportError, read_answer
+from wire.canonical_json import CanonicalError, parse_json
+
+# This error code means that the coordinator ended the stream normally.
+ENDED = "stream_ended"
+# If more events than this are queued, the node is not consuming them, and the stream is closed.
+_MAX_WAITING = 4096
+
+
+class Stream:
+    """A queue of pushed events, filled by a background thread from the lines of a streaming response.
+
+    Only one thread may take events from it.
+    """
+
+    def __init__(self, lines: Iterator[bytes]) -> None:
+        self._lines: SimpleQueue[bytes | TransportError] = SimpleQueue()
+        self._end: TransportError | None = None
+        threads.start(lambda: self._read(lines))
+
+    def _read(self, lines: Iterator[bytes]) -> None:
+        end = TransportError(ENDED, "the coordinator has ended the stream")
+        try:
+            for line in lines:
+                self._lines.put(line)
+                if self._lines.qsize() > _MAX_WAITING:
+                    end = TransportError("too_many_lines", "the stream says more than this node can take")
+                    return
+        except TransportError as error:
+            end = error
+        finally:
+            self._lines.put(end)
+
+    def take(self, wait_s: float) -> list[News]:
+        """Return all queued events, waiting up to `wait_s` seconds for the first one.
+
+        Raises TransportError once the stream has ended and no event is left.
+        """
+        if self._end is not None:
+            raise self._end
+        events: list[News] = []
+        deadline = time.monotonic() + wait_s
+        while True:
+            try:
+                line = self._lines.get(timeout=0 if events else max(0.0, deadline - time.monotonic()))
+            except Empty:
+                return events
+            if isinstance(line, TransportError):
+                self._end = line
+                if events:
+                    return events
+                raise line
+            events.append(_news(line))
+
+
+def _news(line: bytes) -> News:
+    try:
+        value = parse_json(line, max_bytes=MAX_ANSWER_BYTES)
+    except CanonicalError:
+        raise TransportError("bad_answer", "a line of the stream is no JSON") from None
+    return read_answer(value, News.from_json)

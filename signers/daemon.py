@@ -1,0 +1,97 @@
+"""The node's process: one instance per state folder, shutdown on SIGTERM or SIGINT, and no core dumps."""
+
+import gc
+import logging
+import os
+import resource
+import signal
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from types import FrameType
+
+from signers import __version__
+from signers.errors import NodeError
+from signers.store.encryption import Secret
+from signers.store.store import Store
+from signers.workflow.node import Node
+
+log = logging.getLogger("quorate.node")
+
+
+class Stopped(BaseException):
+    """The exception that SIGTERM and SIGINT raise to stop the node.
+
+    It is safe at any point, because an unfinished transaction rolls back just as it does after a kill (R23).
+    """
+
+
+def forbid_core_dumps() -> None:
+    """Disable core dumps, so that a crash cannot write key shares to a file."""
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+
+
+def log_to_stderr() -> None:
+    """Configure logging to stderr in the format that all node processes use."""
+    # The format uses none of these fields, and looking them up took half the time of logging a line.
+    logging.logThreads = logging.logProcesses = logging.logMultiprocessing = False
+    logging._srcfile = None  # See "Optimization" in Python's Logging HOWTO.
+    logging.basicConfig(
+        stream=sys.stderr,
+        level=logging.INFO,
+        format="%(asctime)s %(levelname)s %(name)s %(message)s",
+        force=True,
+    )
+
+
+def run_node(store: Store, secret: Secret, state_dir: Path) -> None:
+    """Unlock the node and process requests until it is stopped.
+
+    Raises NodeError `already_running`, or the errors of `Node.unlock`.
+    """
+    with serving(store, state_dir):
+        node = Node.unlock(store, secret, state_dir)
+        log.info("event=started node=%s software=%s", node.identity.node_id, __version__)
+        # The objects created so far live as long as the process, so the garbage collector can skip them.
+        gc.freeze()
+        node.run(time.sleep)
+
+
+@contextmanager
+def serving(store: Store, state_dir: Path) -> Iterator[None]:
+    """Run the block as the only process of this node, with logging and a PID file.
+
+    SIGTERM or SIGINT ends the block cleanly. Raises NodeError `already_running`.
+    """
+    log_to_stderr()
+    if not store.database.lock():
+        raise NodeError("already_running", "another process runs this node")
+    pid_file = state_dir / "node.pid"
+    try:
+        with stopping():
+            pid_file.write_text(f"{os.getpid()}\n")
+            yield
+    except Stopped:
+        log.info("event=stopped_by_signal")
+    finally:
+        pid_file.unlink(missing_ok=True)
+
+
+@contextmanager
+def stopping() -> Iterator[None]:
+    """Make SIGTERM and SIGINT raise `Stopped` inside the block."""
+
+    def stop(signum: int, frame: FrameType | None) -> None:
+        # A second signal must not interrupt the clean shutdown.
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, signal.SIG_IGN)
+        raise Stopped
+
+    previous_handlers = {number: signal.signal(number, stop) for number in (signal.SIGTERM, signal.SIGINT)}
+    try:
+        yield
+    finally:
+        for number, handler in previous_handlers.items():
+            signal.signal(number, handler)

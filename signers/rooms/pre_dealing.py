@@ -1,0 +1,74 @@
+"""The round before a dealing, in which parties announce the key that they hold (R6) or will import."""
+
+from collections.abc import Mapping
+
+from mpc.certificate import Certificate, Statement
+from mpc.errors import MPCError
+from mpc.protocol import BROADCAST
+from signers.rooms.errors import DISAGREEMENT, WRONG_ROSTER, CeremonyFailed
+from signers.rooms.join_room import Attendance
+from wire.fields import WireError
+from wire.room import party_keys
+
+_PROTOCOL = "introduction/1"
+
+
+def introduce(room: Attendance, certificate: bytes) -> dict[str, bytes]:
+    """Broadcast this party's certificate, and return the certificates of the other parties by ID.
+
+    A party without a share passes b"". The exchange uses round 0 of the room. Raises CeremonyFailed.
+    """
+    channel = room.channel(room.terms.digest(_PROTOCOL), _PROTOCOL)
+    announced = channel.exchange(0, channel.seal(0, {BROADCAST: certificate}))
+    return {room.terms.roster[position - 1]: body for position, body in announced.items()}
+
+
+def introduced(room: Attendance, announced: Mapping[str, bytes], threshold: int) -> Statement:
+    """Return the statement of the one share set that at least `threshold` of its holders announced.
+
+    A new party's trust rests on the party IDs that its caller listed. This is enough, because t of those
+    parties can sign with the key anyway. Raises CeremonyFailed.
+    """
+    certificates: dict[bytes, Certificate] = {}
+    for party_id, encoded in announced.items():
+        if not encoded:
+            continue
+        try:
+            certificate = Certificate.parse(encoded)
+            if certificate.hash() not in certificates:
+                certificate.verify()
+            members = {
+                member.node_id: member.verify_key for member in certificate.statement.context.participants
+            }
+            if members.get(party_id) != party_keys(party_id)[0]:
+                raise WireError("certificate", "is not of a key that this party holds")
+        except (MPCError, WireError) as error:
+            raise CeremonyFailed(
+                "invalid_certificate", f"{party_id} shows no key: {error}", party_id
+            ) from None
+        certificates[certificate.hash()] = certificate
+    if len(certificates) != 1:
+        raise CeremonyFailed(DISAGREEMENT, "the holders in the room must all show one and the same key")
+    (certificate,) = certificates.values()
+    context = certificate.statement.context
+    if (context.domain, context.role) != (room.terms.domain, room.terms.role):
+        raise CeremonyFailed("foreign_key", "the key belongs to another domain or scheme")
+    if context.threshold != threshold or sum(map(bool, announced.values())) < threshold:
+        raise CeremonyFailed(
+            WRONG_ROSTER, f"the key's threshold is {context.threshold}, and so many holders must be here"
+        )
+    return certificate.statement
+
+
+def find_dealer(room: Attendance, *, dealing: bool) -> str:
+    """Return the ID of the only party that announces a key to import.
+
+    `dealing` is true if this party has the key. Raises CeremonyFailed.
+    """
+    announced = introduce(room, b"dealer" if dealing else b"")
+    dealers = [party_id for party_id, body in announced.items() if body]
+    if dealing:
+        dealers.append(room.visitor.party.name)
+    if len(dealers) != 1:
+        raise CeremonyFailed(WRONG_ROSTER, f"an import has one party with a key, not {len(dealers)}")
+    return dealers[0]

@@ -1,0 +1,336 @@
+"""Encryption at rest: the data key, which a password or key file unlocks, and the records sealed under it.
+
+Every secret in the node's database is encrypted with XChaCha20-Poly1305 under the data key. The header of a
+sealed record says what the record is and where it belongs. The header is authenticated, and is compared
+before decryption, so that a record that was copied from elsewhere can be told from a damaged one (N15).
+"""
+
+import errno
+import os
+import secrets
+import unicodedata
+from dataclasses import dataclass, field
+from hashlib import blake2b
+from pathlib import Path
+
+import nacl.bindings as sodium
+from nacl.exceptions import CryptoError
+from nacl.pwhash import argon2id
+from nacl.utils import random
+
+from mpc.encoding import Reader, Writer, tagged_hash
+from mpc.errors import EncodingError
+from signers.errors import NodeError
+from signers.input_files import read_private, text_of
+from wire.user_input import TypedError, password_forms, read_text
+
+MIN_PASSWORD_LENGTH = 12
+KEY_SIZE = 32
+PASSWORD, KEY_FILE = "password", "key-file"
+_NONCE_SIZE = sodium.crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
+_MAX_SEALED = 16 << 20
+_VERSION = 1
+
+
+@dataclass(frozen=True)
+class KdfCost:
+    """The Argon2id cost, in passes and bytes of memory. It is stored with the key, so that it can be raised
+    later.
+    """
+
+    operations: int = argon2id.OPSLIMIT_MODERATE
+    memory: int = argon2id.MEMLIMIT_MODERATE
+
+
+@dataclass(frozen=True)
+class Secret:
+    """The password or key with which the operator unlocks the node. `kind` is `PASSWORD` or `KEY_FILE`.
+
+    `earlier` holds the encodings that older releases used for the same password, to decrypt what they sealed.
+    `doubt` is a hint for the error message if the secret turns out to be wrong.
+    """
+
+    kind: str
+    value: bytes = field(repr=False)
+    earlier: tuple[bytes, ...] = field(repr=False, default=())
+    doubt: str = ""
+
+    @property
+    def values(self) -> tuple[bytes, ...]:
+        """Return all encodings of the secret that may have been used for sealing, the most likely first."""
+        return (self.value, *self.earlier)
+
+
+@dataclass(frozen=True)
+class Place:
+    """The associated data of a sealed record, which binds it to its purpose, node, vault, group and session.
+
+    `kind` names the content, for example identity, session, share, pairs or pending pairs. Fields that do not
+    apply are empty.
+    """
+
+    kind: str
+    node_id: str
+    domain: str = ""
+    vault_id: str = ""
+    group_id: str = ""
+    epoch: int = 0
+    session_id: str = ""
+
+    def encode(self) -> bytes:
+        writer = Writer().u8(_VERSION)
+        for text in (self.kind, self.domain, self.vault_id, self.group_id, self.node_id, self.session_id):
+            writer.text(text, 128)
+        return writer.u64(self.epoch).done()
+
+    @classmethod
+    def read(cls, reader: Reader) -> "Place":
+        if reader.u8("version") != _VERSION:
+            raise EncodingError("version", "is not known")
+        kind, domain, vault_id, group_id, node_id, session_id = (reader.text(128) for _ in range(6))
+        return cls(kind, node_id, domain, vault_id, group_id, reader.u64("epoch"), session_id)
+
+
+class DataKey:
+    """The unlocked data key. It is never printed. Python cannot wipe it, so it lasts until the exit."""
+
+    def __init__(self, key: bytes) -> None:
+        if len(key) != KEY_SIZE:
+            raise ValueError("a data key has 32 bytes")
+        self._key = key
+
+    def __repr__(self) -> str:
+        return "DataKey(...)"
+
+    def seal(self, place: Place, plaintext: bytes) -> bytes:
+        """Encrypt `plaintext` with `place` as associated data, and with a fresh random nonce of 192 bits."""
+        header = place.encode()
+        nonce = random(_NONCE_SIZE)
+        sealed = sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(plaintext, header, nonce, self._key)
+        return Writer().variable(header, 1024).fixed(nonce, _NONCE_SIZE).variable(sealed, _MAX_SEALED).done()
+
+    def open(self, place: Place, record: bytes) -> bytes:
+        """Decrypt a record that was sealed with `place` as associated data.
+
+        Raises NodeError: sealed_malformed, sealed_for_another_<part> (kind, domain, vault_id, group_id,
+        epoch, node_id, session_id) or sealed_corrupt.
+        """
+        try:
+            reader = Reader(record, _MAX_SEALED + 2048)
+            header = reader.variable(1024)
+            nonce = reader.fixed(_NONCE_SIZE)
+            sealed = reader.variable(_MAX_SEALED)
+            reader.end()
+            header_reader = Reader(header, 1024)
+            stored = Place.read(header_reader)
+            header_reader.end()
+        except EncodingError:
+            raise NodeError("sealed_malformed", f"the stored {place.kind} is not a sealed record") from None
+        for part in ("kind", "domain", "vault_id", "group_id", "epoch", "node_id", "session_id"):
+            if getattr(stored, part) != getattr(place, part):
+                raise NodeError(
+                    f"sealed_for_another_{part}",
+                    f"the stored {place.kind} was sealed for another {part}: it was copied here",
+                )
+        try:
+            return sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(sealed, header, nonce, self._key)
+        except CryptoError:
+            raise NodeError(
+                "sealed_corrupt", f"the stored {place.kind} is damaged: it does not authenticate"
+            ) from None
+
+    def mac(self, tag: str, *fields: bytes) -> bytes:
+        """Return a 32-byte MAC under the data key, for example of a row that only the node may write."""
+        return blake2b(tagged_hash(tag, *fields), key=self._key, digest_size=32).digest()
+
+
+@dataclass(frozen=True)
+class Keyring:
+    """The data key as it is stored, encrypted under the operator's secret.
+
+    `salt` has 16 bytes. `check` is a key check value that tells a wrong secret from a damaged row.
+    """
+
+    kind: str
+    cost: KdfCost
+    salt: bytes
+    check: bytes
+    nonce: bytes
+    sealed_key: bytes
+
+    @classmethod
+    def create(cls, secret: Secret, data_key: bytes | None = None, cost: KdfCost | None = None) -> "Keyring":
+        """Encrypt `data_key` (32 bytes), or a new random key if it is None, under `secret`."""
+        cost = cost or KdfCost()
+        salt = random(argon2id.SALTBYTES)
+        key = _derive(secret.kind, secret.value, salt, cost)
+        nonce = random(_NONCE_SIZE)
+        sealed = sodium.crypto_aead_xchacha20poly1305_ietf_encrypt(
+            data_key or random(KEY_SIZE), _keyring_header(secret.kind, cost, salt), nonce, key
+        )
+        return cls(secret.kind, cost, salt, _check_value(key), nonce, sealed)
+
+    def unlock(self, secret: Secret) -> DataKey:
+        """Decrypt and return the data key.
+
+        Raises NodeError: wrong_secret_kind, wrong_password, wrong_key_file, keyring_corrupt.
+        """
+        return DataKey(self._open(secret))
+
+    def reseal(self, old: Secret, new: Secret, cost: KdfCost | None = None) -> "Keyring":
+        """Return a keyring with the same data key under a new secret. Nothing else needs to be encrypted
+        again.
+        """
+        return Keyring.create(new, self._open(old), cost)
+
+    def _open(self, secret: Secret) -> bytes:
+        if secret.kind != self.kind:
+            raise NodeError(
+                "wrong_secret_kind", f"this node is unlocked with a {self.kind}, not a {secret.kind}"
+            )
+        keys = (_derive(self.kind, value, self.salt, self.cost) for value in secret.values)
+        key = next((key for key in keys if sodium.sodium_memcmp(_check_value(key), self.check)), None)
+        if key is None:
+            code = "wrong_password" if self.kind == PASSWORD else "wrong_key_file"
+            raise NodeError(code, f"the {self.kind} does not unlock this node{secret.doubt}")
+        try:
+            return sodium.crypto_aead_xchacha20poly1305_ietf_decrypt(
+                self.sealed_key, _keyring_header(self.kind, self.cost, self.salt), self.nonce, key
+            )
+        except CryptoError:
+            raise NodeError(
+                "keyring_corrupt", "the stored data key is damaged: restore the node's backup"
+            ) from None
+
+
+def password(text: str, *, new: bool = False) -> Secret:
+    """Normalise a typed password, and return it as a secret. `new` is true if it will be used to encrypt.
+
+    Raises NodeError: password_too_short below 12 characters, bad_password.
+    """
+    try:
+        forms = password_forms(text, of_files=True)
+    except TypedError as error:
+        raise NodeError("bad_password", f"the password {error}") from None
+    # 0.1.0 also counted surrounding spaces, and counted an accented character as two.
+    counted = forms[0] if new else unicodedata.normalize("NFD", text)
+    if len(counted) < MIN_PASSWORD_LENGTH:
+        raise NodeError("password_too_short", f"a password has at least {MIN_PASSWORD_LENGTH} characters")
+    value, *earlier = (form.encode() for form in forms)
+    return Secret(PASSWORD, value, tuple(earlier))
+
+
+def read_password_file(path: Path, *, new: bool = False) -> Secret:
+    """Read a password from the first line of a file that only its owner can read.
+
+    If `new` is true, the password will be used to encrypt. It must then be valid UTF-8, or nobody could type
+    it. Raises NodeError bad_encoding.
+    """
+    data = read_private(path)
+    try:
+        text = text_of(next(iter(data.lstrip(b"\r\n").splitlines()), b""), path.name)
+    except NodeError as error:
+        if new:
+            raise
+        # 0.1.0 read such a file in this way, and what it encrypted must still open.
+        old = data.decode("utf-8", errors="replace").splitlines()[0]
+        return Secret(PASSWORD, old.encode(), doubt=f"; {error.message}")
+    return password(text, new=new)
+
+
+def read_key_file(path: Path) -> Secret:
+    """Read a key of 32 bytes in hex from a file. Raises NodeError: file_unreadable, file_not_private,
+    bad_key_file.
+    """
+    data = read_private(path)
+    text_of(data, path.name)
+    if (key := parse_key(data)) is None:
+        raise NodeError("bad_key_file", f"{path.name} does not hold 32 bytes in hex")
+    return key
+
+
+def parse_key(text: bytes) -> Secret | None:
+    """Parse the content of a key file or the output of a key command. Return None unless it is 32 bytes in
+    hex.
+    """
+    try:
+        value = bytes.fromhex(read_text(text))
+    except ValueError:
+        return None
+    return Secret(KEY_FILE, value) if len(value) == KEY_SIZE else None
+
+
+def make_key_file(path: Path) -> Secret:
+    """Create a key file with mode 600, and return its key. An existing file is read and never overwritten."""
+    try:
+        write_private(path, random(KEY_SIZE).hex())
+    except NodeError:
+        if not path.exists():
+            raise
+    return read_key_file(path)
+
+
+def write_private(path: Path, text: str) -> None:
+    """Write a line of text to a new file that only its owner can read.
+
+    Raises NodeError file_unwritable, also if the file exists.
+    """
+    write_new(path, f"{text}\n".encode())
+
+
+def write_new(path: Path, data: bytes) -> None:
+    """Create a file with mode 600 atomically and durably.
+
+    Raises NodeError file_unwritable, also if the file exists, because that may be the only good copy.
+    """
+    partial = path.with_name(f".{path.name}.{secrets.token_hex(4)}.partial")
+    try:
+        try:
+            with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+                file.write(data)
+                file.flush()
+                os.fsync(file.fileno())
+            _rename_to_new(partial, path)
+        finally:
+            partial.unlink(missing_ok=True)
+        folder = os.open(path.parent, os.O_RDONLY)
+        try:
+            os.fsync(folder)
+        finally:
+            os.close(folder)
+    except OSError as error:
+        raise NodeError("file_unwritable", f"cannot write {path}: {error.strerror}") from None
+
+
+def _rename_to_new(source: Path, path: Path) -> None:
+    """Make the file `source` appear at `path`. Raises FileExistsError if `path` exists."""
+    try:
+        # Unlike a rename, a hard link never replaces a file that another process has created in the meantime.
+        path.hardlink_to(source)
+    except FileExistsError:
+        raise
+    except OSError:
+        # The file systems of USB sticks have no hard links.
+        if path.exists():
+            raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST)) from None
+        source.replace(path)
+
+
+def _derive(kind: str, value: bytes, salt: bytes, cost: KdfCost) -> bytes:
+    """Derive the key that encrypts the data key: with BLAKE2b from a key file, or with Argon2id from a
+    password.
+    """
+    if kind == KEY_FILE:
+        return blake2b(value, key=salt, person=b"quorate/keyfile", digest_size=KEY_SIZE).digest()
+    return argon2id.kdf(KEY_SIZE, value, salt, opslimit=cost.operations, memlimit=cost.memory)
+
+
+def _check_value(key: bytes) -> bytes:
+    # An attacker who has the row can test a guess against the sealed key anyway, so this reveals nothing
+    # more.
+    return tagged_hash("quorate/keyring-check/v1", key)[:8]
+
+
+def _keyring_header(kind: str, cost: KdfCost, salt: bytes) -> bytes:
+    writer = Writer().text("quorate/keyring/v1", 32).text(kind, 16)
+    return writer.u64(cost.operations).u64(cost.memory).fixed(salt, argon2id.SALTBYTES).done()

@@ -1,0 +1,72 @@
+"""The API's server process. A node runs at most one, next to the process that talks to the coordinator."""
+
+import logging
+import os
+import signal
+import time
+from collections.abc import Callable
+from pathlib import Path
+from threading import Thread
+
+import uvicorn
+
+import product
+from signers.coordinator.transport import is_loopback
+from signers.daemon import log_to_stderr
+from signers.errors import NodeError
+from signers.store.database import API, Database, TakenOver
+from signers.vertex_api.app import VertexApp
+from signers.vertex_api.service import VertexService
+
+log = logging.getLogger("quorate.api")
+
+_RESUME_INTERVAL_S = 10.0
+
+
+def serve(
+    service: VertexService, lock_database: Database, host: str, port: int, tls: tuple[Path, Path] | None
+) -> None:
+    """Serve the API until the process is stopped.
+
+    `lock_database` is the connection that holds the process lock. `tls` is the certificate chain and its key,
+    as PEM files. Raises NodeError already_running, or tls_required for a non-loopback host without TLS.
+    """
+    if tls is None and not is_loopback(f"http://{host}"):
+        raise NodeError("tls_required", "without a certificate the API serves this machine only")
+    log_to_stderr()
+    if not lock_database.lock(API):
+        raise NodeError("already_running", "another process serves this node's API")
+    Thread(target=_resume_ceremonies_forever, args=(service, lock_database, time.sleep), daemon=True).start()
+    certificate, key = tls or (None, None)
+    uvicorn.run(
+        VertexApp(service).asgi_app(),
+        host=host,
+        port=port,
+        ssl_certfile=certificate,
+        ssl_keyfile=key,
+        log_config=None,
+        # An access log would contain the ids in paths and the names in query strings.
+        access_log=False,
+        timeout_graceful_shutdown=2,
+        timeout_keep_alive=product.KEEP_ALIVE_S,
+    )
+
+
+def _resume_ceremonies_forever(
+    service: VertexService, lock_database: Database, sleep: Callable[[float], None]
+) -> None:
+    """Periodically finish ceremonies that a crash or a lost message interrupted.
+
+    Stop the process if another process has taken over the lock.
+    """
+    while True:
+        try:
+            lock_database.hold()
+            service.ceremonies.resume_all(service.relay_client)
+        except TakenOver as error:
+            log.error("event=stopped code=%s detail=%s", error.code, error.message)
+            os.kill(os.getpid(), signal.SIGTERM)
+            return
+        except NodeError as error:
+            log.error("event=resume_failed code=%s detail=%s", error.code, error.message)
+        sleep(_RESUME_INTERVAL_S)

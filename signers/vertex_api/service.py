@@ -1,0 +1,72 @@
+"""The state that all handlers of the API share: the node's local keys, users, policies and relay clients."""
+
+from collections.abc import Callable
+from typing import Any
+
+from signers.rooms.ceremonies import RoomCeremonies
+from signers.rooms.join_room import Meeting
+from signers.rooms.key_store import Keys, LocalKey
+from signers.rooms.relay_client import HttpRelay
+from signers.store.database import Database, PerThread
+from signers.store.encryption import Secret
+from signers.store.store import Store
+from signers.vertex_api.errors import bad_params
+from signers.vertex_api.policies import VertexPolicyStore
+from signers.vertex_api.rule_server_client import RuleServerClient
+from signers.vertex_api.rules import KeyUse
+from signers.vertex_api.settings import VertexSettings
+from signers.vertex_api.users import VertexCaller, VertexUserStore
+
+DOMAIN = "local"
+
+
+class VertexService:
+    """The thread-safe state of a node's API. Each thread opens its own database connection with `connect`.
+
+    The constructor raises NodeError if the secret does not unlock the node's data key.
+    """
+
+    def __init__(self, connect: Callable[[], Database], secret: Secret, settings: VertexSettings) -> None:
+        self.settings = settings
+        self.database = PerThread(connect)
+        self.store = Store(self.database)
+        self.data_key = self.store.keyring().unlock(secret)
+        self.node_id = self.store.card().node_id
+        self.keys = Keys(self.database, self.data_key, domain=DOMAIN, holder=self.node_id)
+        self.ceremonies = RoomCeremonies(self.keys, self.store.now, allow_single=settings.single_holder)
+        self.users = VertexUserStore(self.database, self.data_key)
+        self.rule_client = RuleServerClient(self.store, self.data_key, self.node_id)
+        self.policies = VertexPolicyStore(self.database, self.rule_client)
+        self._relays: dict[str, HttpRelay] = {}
+
+    def authorize(self, caller: VertexCaller, action: str, key: LocalKey, **details: Any) -> None:
+        """Raise VertexError policy_validation_failed unless the API key and the policy allow the action.
+
+        `details` are the optional fields of KeyUse.
+        """
+        caller.require_right(action)
+        use = KeyUse(action, key.role, key.party_id, self.store.now(), **details)
+        self.policies.enforce(key.owner, use)
+
+    def allowed_relay(self, address: str | None) -> HttpRelay:
+        """Return the relay at an address, or the node's default relay for None.
+
+        Raises VertexError bad_request_params if api.toml does not list the address.
+        """
+        url = self.settings.relay if address is None else self.settings.resolve_relay(address)
+        if url is None:
+            raise bad_params("relay_address", "is none that this node's operator allows")
+        return self.relay_client(url)
+
+    def relay_client(self, url: str) -> HttpRelay:
+        """Return the cached client of a relay. Only the default relay receives the relay token."""
+        token = self.settings.relay_token if url == self.settings.relay else ""
+        return self._relays.setdefault(url, HttpRelay(url, token))
+
+    def room(self, relay_address: str | None, room_id: str) -> Meeting:
+        """Return the room on an allowed relay in which a ceremony runs, with the ceremony's timeout."""
+        return Meeting(self.allowed_relay(relay_address), room_id, self.settings.patience)
+
+    def log_event(self, code: str, message: str) -> None:
+        """Write an event to the node's log, where the operator can look it up."""
+        self.store.log(f"api_{code}", message)

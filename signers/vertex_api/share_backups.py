@@ -1,0 +1,72 @@
+"""Backups of a single key share, which a user can export from the node and import again.
+
+One share alone cannot sign. A backup never contains the pairwise ECDSA setup with the other parties (R30), so
+a restored share signs with ECDSA only after a refresh.
+"""
+
+from mpc.certificate import MAX_CERTIFICATE_BYTES, Certificate
+from mpc.encoding import Reader, Writer, parse_record
+from mpc.errors import EncodingError, MPCError
+from mpc.keyshare import MAX_KEY_SHARE_BYTES, KeyShare
+from signers.errors import NodeError
+from signers.rooms.key_store import LocalKey
+from signers.rooms.party import SECRET_SIZE, Party
+from signers.store.encryption import Place
+from signers.vertex_api.errors import bad_params
+from signers.vertex_api.schemes import VertexScheme
+from signers.vertex_api.service import DOMAIN, VertexService
+
+_MAX_BACKUP_BYTES = MAX_KEY_SHARE_BYTES + MAX_CERTIFICATE_BYTES + SECRET_SIZE + 64
+
+
+def create_share_backup(service: VertexService, key: LocalKey, *, encrypted: bool) -> bytes:
+    """Serialize a key share. The result is a secret. Raises NodeError no_share.
+
+    An encrypted backup is sealed with the node's data key, and only its owner can restore it, on this node.
+    """
+    share = service.keys.share(key)
+    writer = Writer().u8(1, "version").u8(key.exported).fixed(service.keys.party(key).secret, SECRET_SIZE)
+    writer.variable(share.encode(), MAX_KEY_SHARE_BYTES)
+    backup = writer.variable(key.certificate, MAX_CERTIFICATE_BYTES).done()
+    return service.data_key.seal(_associated_data(service, key.owner), backup) if encrypted else backup
+
+
+def restore_share_backup(
+    service: VertexService, owner: str, scheme: VertexScheme, backup: bytes, *, encrypted: bool
+) -> LocalKey:
+    """Store the share in a backup as a new key.
+
+    Raises VertexError bad_request_params unless the backup holds a valid share for this scheme.
+    """
+
+    def parse(reader: Reader) -> tuple[int, Party, KeyShare, Certificate]:
+        if reader.u8("version") != 1:
+            raise EncodingError("version", "is not known")
+        exported, party = reader.u8("exported"), Party(reader.fixed(SECRET_SIZE, "party"))
+        share = KeyShare.parse(reader.variable(MAX_KEY_SHARE_BYTES, "share"))
+        encoded = reader.variable(MAX_CERTIFICATE_BYTES, "certificate")
+        return exported, party, share, Certificate.parse(encoded)
+
+    try:
+        plaintext = service.data_key.open(_associated_data(service, owner), backup) if encrypted else backup
+        exported, party, share, certificate = parse_record(plaintext, _MAX_BACKUP_BYTES, parse)
+        certificate.verify()
+    except (MPCError, NodeError):
+        raise bad_params("key_share", "is no backup of a share that this node can read") from None
+    context = certificate.statement.context
+    if (
+        certificate.statement != share.statement
+        or (context.domain, context.role) != (DOMAIN, scheme.name)
+        or context.participants[share.index - 1].node_id != party.name
+    ):
+        raise bad_params("key_share", f"is no share of a key for {scheme.name}")
+    keys = service.keys
+    with service.database.transaction():
+        key = keys.create(scheme.name, owner, service.store.now(), party=party)
+        key = keys.change(key, exported=exported, share=keys.seal(key, "share", share.encode()))
+        return keys.activate(key, certificate)
+
+
+def _associated_data(service: VertexService, owner: str) -> Place:
+    # The encryption is bound to the owner, so that other users of this node cannot restore the backup.
+    return Place("share-backup", service.node_id, domain=DOMAIN, group_id=owner)

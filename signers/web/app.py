@@ -1,0 +1,141 @@
+"""The web application of the node's page: origin checks, login, CSRF protection and routing.
+
+A GET changes nothing, and nothing changes without a session. A session (sessions.py) starts with an access
+code that the terminal shows. Each form carries the session's CSRF token and the hash of what its page
+displayed. Only fixed host names are accepted, which prevents DNS rebinding, and a form is accepted only if
+the browser reports this page as its origin.
+"""
+
+import hmac
+import secrets
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from signers.errors import NodeError, contained
+from signers.web.access_code import persistent_access_code
+from signers.web.forms import parse_form
+from signers.web.rendering import PageRenderer, PageResponse
+from signers.web.request_pages import RequestPages
+from signers.web.sessions import BrowserSession, BrowserSessionStore, split_session_path
+from signers.web.setup_pages import SetupPages
+from signers.web.vault_pages import VaultPages
+from signers.workflow.node import Node
+
+_STATIC_FOLDER = Path(__file__).with_name("static")
+_STATIC_FILES = {
+    f"/{name}": PageResponse(200, (_STATIC_FOLDER / name).read_text(), {}, f"{media_type}; charset=utf-8")
+    for name, media_type in (("style.css", "text/css"), ("session.js", "text/javascript"))
+}
+_ANONYMOUS = PageRenderer()
+
+
+@dataclass(frozen=True)
+class PageRequest:
+    """An HTTP request to the page. The path includes the query string.
+
+    The headers are Host, Origin, Sec-Fetch-Site, Sec-Fetch-Mode and Cookie, with "" for a missing header.
+    """
+
+    method: str
+    path: str
+    headers: Mapping[str, str]
+    body: bytes = b""
+
+
+class PageApp:
+    """The application that turns each request to a node's page into a response.
+
+    By default the access code logs in one browser, once. A `persistent` page is meant to run all the time:
+    its code can be used again and its sessions stay valid, also after a restart.
+    """
+
+    def __init__(self, node: Node, origins: tuple[str, ...], *, persistent: bool = False) -> None:
+        self._node = node
+        self._origins = origins
+        self._persistent = persistent
+        self._sessions = BrowserSessionStore(node, persistent=persistent)
+        self._single_use_code = secrets.token_urlsafe(16)
+        self._code_used = False
+        self._tested_addresses: dict[str, str] = {}
+
+    @property
+    def access_code(self) -> str:
+        # The persistent code is not cached, because another process may revoke it.
+        return persistent_access_code(self._node) if self._persistent else self._single_use_code
+
+    def respond(self, request: PageRequest) -> PageResponse:
+        """Check where the request comes from, find its session, and return the response or an error page."""
+        origin = f"http://{request.headers['Host']}"
+        if origin not in self._origins:
+            return _ANONYMOUS.message(421, "Not here", "This page answers to its own name only.")
+        # A link on the coordinator's dashboard may lead here, which is safe because a GET changes nothing.
+        is_navigation = request.method == "GET" and request.headers["Sec-Fetch-Mode"] == "navigate"
+        if request.headers["Sec-Fetch-Site"] not in ("", "none", "same-origin") and not is_navigation:
+            return _ANONYMOUS.message(403, "Not from there", "Open this page by typing its address.")
+        if request.method == "POST" and request.headers["Origin"] != origin:
+            return _ANONYMOUS.message(403, "Not from there", "This form is not one of this page.")
+        session_name, target = split_session_path(request.path)
+        if static_file := _STATIC_FILES.get(target):
+            return static_file
+        renderer = _ANONYMOUS
+        try:
+            with contained():
+                if request.method == "POST" and target == "/open":
+                    return self._log_in(parse_form(request.body.decode(errors="replace")))
+                session = self._sessions.find(session_name, request.headers["Cookie"])
+                if session is None:
+                    return self._login_page("/" if request.method == "POST" else target)
+                renderer = PageRenderer(session.path_prefix, session.csrf_token)
+                return self._route(session, renderer, request, target)
+        except NodeError as error:  # For example a full disk, a wrong clock or an unreachable coordinator.
+            return renderer.render("error.html", 500, message=error.message, code=error.code)
+
+    def _login_page(self, next_path: str, *, failed: bool = False) -> PageResponse:
+        """Return the login form. A browser that remembers a session goes to `next_path` without it."""
+        return _ANONYMOUS.render(
+            "login.html",
+            403,
+            next_path=next_path or "/",
+            resume_path=next_path if _is_local_path(next_path) and not failed else "",
+            failed=failed,
+            persistent=self._persistent,
+        )
+
+    def _log_in(self, form: Mapping[str, str]) -> PageResponse:
+        next_path = form.get("next", "/")
+        is_valid = hmac.compare_digest(form.get("code", "").strip().encode(), self.access_code.encode())
+        if not is_valid or (self._code_used and not self._persistent):
+            return self._login_page(next_path, failed=True)
+        session, cookie = self._sessions.create()
+        self._code_used = True
+        location = next_path if _is_local_path(next_path) else "/"
+        return PageRenderer(session.path_prefix).redirect(location, {"Set-Cookie": cookie})
+
+    def _route(
+        self, session: BrowserSession, renderer: PageRenderer, request: PageRequest, target: str
+    ) -> PageResponse:
+        """Check the CSRF token of a POST, and pass the request of a logged-in browser to its view."""
+        path, _, query = target.partition("?")
+        is_post = request.method == "POST"
+        form = parse_form(request.body.decode(errors="replace") if is_post else query)
+        if is_post and not hmac.compare_digest(form.get("token", "").encode(), session.csrf_token.encode()):
+            return renderer.message(403, "Too old", "Load the page again.")
+        if is_post and path == "/log-out":
+            self._sessions.delete(session)
+            return renderer.redirect("/")
+        if is_post and path == "/log-out-all":
+            self._sessions.delete_all()
+            return renderer.redirect("/")
+        return (
+            SetupPages(self._node, renderer, self._tested_addresses).respond(request.method, path, form)
+            or VaultPages(self._node, renderer).respond(request.method, path, form)
+            or RequestPages(self._node, renderer).respond(request.method, path, form)
+        )
+
+
+def _is_local_path(path: str) -> bool:
+    """Return whether a redirect to this path stays on this origin, which prevents open redirects."""
+    return (
+        path.startswith("/") and path.isascii() and path.isprintable() and not path.startswith(("//", "/\\"))
+    )

@@ -1,0 +1,114 @@
+"""The home page with the list of open requests, and the page where the holder approves or rejects one."""
+
+from collections.abc import Mapping
+from urllib.parse import quote
+
+from signers.coordinator.transport import TransportError
+from signers.errors import NodeError
+from signers.store.requests import REFUSED, RequestRecord
+from signers.web.forms import content_hash
+from signers.web.rendering import PageRenderer, PageResponse
+from signers.workflow import request_status
+from signers.workflow.node import Node
+from wire.approval import APPROVE, REJECT, WITHDRAW
+from wire.intent import Intent
+
+_DECISION_TEXTS = {
+    APPROVE: "You have approved this.",
+    REJECT: "You have rejected this.",
+    WITHDRAW: "You have taken your approval back.",
+}
+
+
+class RequestPages:
+    """The views of requests, for one browser session."""
+
+    def __init__(self, node: Node, renderer: PageRenderer) -> None:
+        self._node = node
+        self._renderer = renderer
+
+    def respond(self, method: str, path: str, form: Mapping[str, str]) -> PageResponse:
+        """Run the view for a path, or return a 404 or 405 page."""
+        if path == "/" and method == "GET":
+            return self._home_page()
+        digest, _, action = path.removeprefix("/request/").partition("/")
+        record = self._node.store.requests.get(digest)
+        if record is None:
+            text = "This node knows no such request. If it is new, load this page again in a moment."
+            return self._renderer.message(404, "Not here yet", text)
+        if method == "GET" and not action:
+            return self._request_page(record)
+        if method == "POST" and action == "approve":
+            summary = request_status.in_short(self._node.store, record)
+            if form.get("shown") != content_hash(record.digest, summary):
+                text = "The description or its warnings have changed: read it again."
+                return self._request_page(record, text, 409)
+        if method == "POST" and action in ("approve", "reject"):
+            return self._decide(record, action, form.get("reason", ""))
+        return self._renderer.message(405, "Not so", "There is no such act.")
+
+    def _home_page(self) -> PageResponse:
+        store = self._node.store
+        records = sorted(
+            store.requests.all(open_only=True), key=lambda record: not request_status.waits(store, record)
+        )
+        return self._renderer.render(
+            "home.html",
+            requests=[
+                (
+                    record.digest,
+                    record.request_id or record.digest[:16],
+                    request_status.in_a_line(store, record),
+                )
+                for record in records
+            ],
+            pin_count=len(store.pins.all()),
+            passkey_count=len(store.card().credentials),
+            notifications_enabled=bool(self._node.telling.address),
+            has_vaults=bool(store.anchors.all()),
+        )
+
+    def _request_page(self, record: RequestRecord, message: str = "", status: int = 200) -> PageResponse:
+        """Return the page of a request. A `message` replaces its status line."""
+        store = self._node.store
+        summary = request_status.in_short(store, record)
+        # The page links to the remedy of two refusals: a node that is not pinned, and a vault not yet joined.
+        refusal = record.code if record.verdict == REFUSED else ""
+        vault_to_join = Intent.parse(record.intent.encode()).vault_id if refusal == "no_anchor" else ""
+        return self._renderer.render(
+            "request.html",
+            status,
+            digest=record.digest,
+            status_line=message or self._status_line(record),
+            summary=summary,
+            details=request_status.in_words(store, record),
+            needs_decision=request_status.waits(store, record),
+            needs_pin=refusal == "unpinned_node",
+            vault_to_join=quote(vault_to_join, safe=""),
+            content_hash=content_hash(record.digest, summary),
+        )
+
+    def _status_line(self, record: RequestRecord) -> str:
+        own_decision = self._node.store.requests.own_decision(record.digest, self._node.identity.node_id)
+        if own_decision and not request_status.waits(self._node.store, record):
+            # A signature can be finished before the browser loads the page that follows the click.
+            result = f" It has {record.result}." if record.result else ""
+            return _DECISION_TEXTS[own_decision.decision] + result
+        status = request_status.status(self._node.store, record)
+        return f"{status[:1].upper()}{status[1:]}"
+
+    def _decide(self, record: RequestRecord, action: str, reason: str) -> PageResponse:
+        """Store the holder's approval or rejection, and try to send it to the coordinator."""
+        try:
+            if action == "approve":
+                self._node.approve(record)
+            else:
+                self._node.reject(record, reason)
+        except NodeError as error:
+            return self._request_page(record, f"{error.code}: {error.message}", 409)
+        try:
+            self._node.deliver()
+        except TransportError as error:
+            message = f"Stored; not delivered yet ({error.message}): the running node will try again."
+            return self._request_page(record, message)
+        return self._renderer.redirect(f"/request/{record.digest}")

@@ -1,0 +1,118 @@
+"""The HTTP server of the node's page, on loopback. Threads do the socket I/O; one thread uses the node."""
+
+import queue
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
+
+from signers.web.app import PageApp, PageRequest
+from signers.web.rendering import PageResponse
+from signers.workflow.node import Node
+
+_SECURITY_HEADERS = {
+    "Content-Security-Policy": (
+        "default-src 'none'; style-src 'self'; script-src 'self'; form-action 'self';"
+        " frame-ancestors 'none'; base-uri 'none'"
+    ),
+    "X-Frame-Options": "DENY",
+    "X-Content-Type-Options": "nosniff",
+    "Cross-Origin-Opener-Policy": "same-origin",
+    "Cross-Origin-Resource-Policy": "same-origin",
+    # With no-referrer a browser sends "Origin: null" with the page's own forms (Fetch, "append a request
+    # `Origin` header").
+    "Referrer-Policy": "same-origin",
+    "Cache-Control": "no-store",
+}
+_READ_TIMEOUT_S = 10
+_QUEUE_POLL_S = 1.0
+_MAX_BODY_BYTES = 8192
+
+
+class PageServer(ThreadingHTTPServer):
+    """An HTTP server that queues each request for the thread that owns the node's store."""
+
+    daemon_threads = True
+
+    def __init__(self, port: int) -> None:
+        super().__init__(("127.0.0.1", port), _PageRequestHandler)
+        self._queue: queue.SimpleQueue[tuple[PageRequest, Future[PageResponse]]] = queue.SimpleQueue()
+
+    @property
+    def origins(self) -> tuple[str, ...]:
+        """Return the allowed origins of the page. The first is the origin to print.
+
+        It is 127.0.0.1, because browsers share cookies between all ports of one host name, and the demo's
+        coordinator runs on localhost.
+        """
+        return tuple(f"http://{host}:{self.server_port}" for host in ("127.0.0.1", "localhost"))
+
+    def submit(self, request: PageRequest) -> PageResponse:
+        """Queue a request, and wait until `process_next` has produced its response."""
+        future: Future[PageResponse] = Future()
+        self._queue.put((request, future))
+        return future.result()
+
+    def process_next(self, respond: Callable[[PageRequest], PageResponse]) -> None:
+        """Wait for the next queued request, and pass it to `respond` in the calling thread."""
+        request, future = self._dequeue()
+        try:
+            future.set_result(respond(request))
+        except BaseException as error:
+            future.set_exception(error)
+            raise
+
+    def _dequeue(self) -> tuple[PageRequest, Future[PageResponse]]:
+        while True:
+            # The wait has a timeout, because a signal that arrives just before it is handled only after it.
+            with suppress(queue.Empty):
+                return self._queue.get(timeout=_QUEUE_POLL_S)
+
+
+class _PageRequestHandler(BaseHTTPRequestHandler):
+    server: PageServer
+    timeout = _READ_TIMEOUT_S  # This also closes the idle spare connections that browsers open.
+
+    def do_GET(self) -> None:
+        self._dispatch(b"")
+
+    def do_POST(self) -> None:
+        length = self.headers.get("Content-Length", "")
+        if not (length.isascii() and length.isdigit() and len(length) < 9 and int(length) <= _MAX_BODY_BYTES):
+            self._send(PageResponse(413, "too large"))
+            return
+        self._dispatch(self.rfile.read(int(length)))
+
+    def _dispatch(self, body: bytes) -> None:
+        names = ("Host", "Origin", "Sec-Fetch-Site", "Sec-Fetch-Mode", "Cookie")
+        headers = {name: self.headers.get(name, "") for name in names}
+        self._send(self.server.submit(PageRequest(self.command, self.path, headers, body)))
+
+    def _send(self, response: PageResponse) -> None:
+        body = response.text.encode()
+        self.send_response_only(response.status)
+        headers = {"Content-Type": response.content_type, "Content-Length": str(len(body))}
+        for name, value in {**_SECURITY_HEADERS, **headers, **response.headers}.items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, format: str, *args: object) -> None:
+        """Log nothing, because the paths would reveal which requests the operator looks at."""
+
+
+def serve(node: Node, port: int, announce: Callable[[str, str], None], *, persistent: bool = False) -> None:
+    """Serve the page until the process is interrupted. With port 0 the system chooses a free port.
+
+    `announce` receives the page's URL and its access code, which is single-use unless the page is persistent.
+    """
+    with PageServer(port) as server:
+        app = PageApp(node, server.origins, persistent=persistent)
+        Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            announce(server.origins[0], app.access_code)
+            while True:
+                server.process_next(app.respond)
+        finally:
+            server.shutdown()

@@ -1,0 +1,161 @@
+"""The setup pages: pins of other holders (R5), passkeys (R7) and the address for notifications (R33).
+
+They do the same as the commands `pin`, `card` and `notify`.
+"""
+
+import secrets
+from collections.abc import Mapping
+from getpass import getuser
+
+from signers.coordinator.responses import Peer
+from signers.coordinator.transport import TransportError
+from signers.errors import NodeError
+from signers.store.pins import RUN_BY
+from signers.web.forms import content_hash, stale_page_error
+from signers.web.rendering import PageRenderer, PageResponse
+from signers.workflow import notification_transport
+from signers.workflow.node import Node
+from wire.canonical_json import CanonicalError, parse_json
+from wire.fields import WireError
+from wire.holder_card import HolderCard, fingerprint_words
+from wire.passkey_credential import Credential
+
+_UNNAMED_PASSKEY = "A passkey without a name"
+
+
+class SetupPages:
+    """The setup views, for one browser session.
+
+    `tested_addresses` outlives the request. It holds the address of the last test notification under its MAC.
+    """
+
+    def __init__(self, node: Node, renderer: PageRenderer, tested_addresses: dict[str, str]) -> None:
+        self._node = node
+        self._renderer = renderer
+        self._tested_addresses = tested_addresses
+
+    def respond(self, method: str, path: str, form: Mapping[str, str]) -> PageResponse | None:
+        """Run the view for a path, or return None if the path is not a setup page. Raises NodeError."""
+        section, _, action = path.removeprefix("/").partition("/")
+        views = {
+            ("GET", "holders", ""): self._holders_page,
+            ("POST", "holders", ""): lambda: self._pin_peer(form),
+            ("GET", "passkeys", ""): self._passkeys_page,
+            ("GET", "passkeys", "add"): lambda: self._add_passkey_page(form),
+            ("POST", "passkeys", "add"): lambda: self._add_passkey(form),
+            ("POST", "passkeys", "remove"): lambda: self._remove_passkey(form),
+            ("GET", "messages", ""): self._notifications_page,
+            ("POST", "messages", ""): lambda: self._send_test_notification(form),
+            ("POST", "messages", "arrived"): lambda: self._enable_notifications(form),
+            ("POST", "messages", "off"): self._disable_notifications,
+        }
+        view = views.get((method, section, action))
+        return view() if view else None
+
+    def _holders_page(self) -> PageResponse:
+        peers = sorted(self._node.unpinned_peers(), key=lambda peer: peer.name)
+        return self._renderer.render(
+            "holders.html",
+            own_fingerprint=_fingerprint(self._node.store.card()),
+            peers=[
+                (peer.name, RUN_BY[peer.card.kind], _fingerprint(peer.card), _peer_hash(peer))
+                for peer in peers
+            ],
+            sends_introductions=self._node.introduces,
+            pins=[(pin.label, pin.checked_how) for pin in self._node.store.pins.all()],
+        )
+
+    def _pin_peer(self, form: Mapping[str, str]) -> PageResponse:
+        peers = self._node.unpinned_peers()
+        peer = next((peer for peer in peers if _peer_hash(peer) == form.get("shown")), None)
+        if peer is None:
+            raise stale_page_error()
+        self._node.pin_peers([peer], checked_how=form.get("how", ""), pinned_by=getuser())
+        return self._renderer.redirect("/holders")
+
+    def _passkeys_page(self, message: str = "") -> PageResponse:
+        return self._renderer.render(
+            "passkeys.html",
+            message=message,
+            passkeys=[
+                (credential.label or _UNNAMED_PASSKEY, credential.rp_id, credential.fingerprint().hex())
+                for credential in self._node.store.card().credentials
+            ],
+            coordinator_url=self._node.store.setting("coordinator"),
+        )
+
+    def _add_passkey_page(self, form: Mapping[str, str]) -> PageResponse:
+        """Ask the holder to confirm the passkey that a link from the coordinator's dashboard carries."""
+        credential_json = form.get("credential", "")
+        credential = _parse_credential(credential_json)
+        if self._node.store.card().credential(credential.id):
+            return self._passkeys_page(f"{credential.label or 'This passkey'} approves for you already.")
+        return self._renderer.render(
+            "add_passkey.html",
+            label=credential.label or _UNNAMED_PASSKEY,
+            rp_id=credential.rp_id,
+            fingerprint=credential.words(),
+            credential_json=credential_json,
+        )
+
+    def _add_passkey(self, form: Mapping[str, str]) -> PageResponse:
+        credential = _parse_credential(form.get("credential", ""))
+        self._node.add_passkey(credential)
+        return self._publish_passkey_change(f"{credential.label or 'The passkey'} approves for you now.")
+
+    def _remove_passkey(self, form: Mapping[str, str]) -> PageResponse:
+        self._node.remove_passkey(form.get("fingerprint", "-"))
+        return self._publish_passkey_change("It approves for you no longer.")
+
+    def _publish_passkey_change(self, message: str) -> PageResponse:
+        """Try to send the changed card to the coordinator, and return the passkeys page with the result."""
+        try:
+            self._node.deliver()
+        except TransportError as error:
+            message += f" The site does not know yet ({error.message}): the running node will try again."
+        return self._passkeys_page(message)
+
+    def _notifications_page(self) -> PageResponse:
+        # The topic is random, because anybody who knows an ntfy topic can read its messages.
+        topic = f"quorate-{secrets.token_hex(10)}"
+        return self._renderer.render(
+            "notifications.html", enabled=bool(self._node.telling.address), topic=topic
+        )
+
+    def _send_test_notification(self, form: Mapping[str, str]) -> PageResponse:
+        address = form.get("address", "").strip()
+        notification_transport.sender(address)(notification_transport.trial(self._node.identity.node_id))
+        # The form carries a MAC instead of a hash, because the address may contain a password.
+        address_mac = self._node.data_key.mac("quorate/trial-address/v1", address.encode()).hex()
+        self._tested_addresses.clear()
+        self._tested_addresses[address_mac] = address
+        return self._renderer.render("test_notification.html", address_mac=address_mac)
+
+    def _enable_notifications(self, form: Mapping[str, str]) -> PageResponse:
+        """Store the address at which, as the holder confirms, the test notification has arrived."""
+        address = self._tested_addresses.pop(form.get("shown", ""), "")
+        if not address:
+            raise NodeError("page_too_old", "send the trial message again")
+        self._node.telling.address = address
+        return self._renderer.redirect("/")
+
+    def _disable_notifications(self) -> PageResponse:
+        self._node.telling.address = ""
+        return self._renderer.redirect("/messages")
+
+
+def _peer_hash(peer: Peer) -> str:
+    """Return the hash of everything that a pin stores. The node id commits to the node's keys (R4)."""
+    return content_hash(peer.name, peer.card.node_id, peer.card.kind)
+
+
+def _fingerprint(card: HolderCard) -> str:
+    return fingerprint_words(card.signing_key, card.encryption_key)
+
+
+def _parse_credential(text: str) -> Credential:
+    """Parse a passkey credential from JSON. Raises NodeError bad_passkey."""
+    try:
+        return Credential.from_json(parse_json(text.encode()))
+    except (CanonicalError, WireError) as error:
+        raise NodeError("bad_passkey", f"this is no passkey of the site: {error}") from None

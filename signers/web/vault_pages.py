@@ -1,0 +1,103 @@
+"""The vault pages: fingerprints and policy status, deposit addresses (R3), and joining a vault (R6)."""
+
+from collections.abc import Callable, Mapping
+from getpass import getuser
+
+from chains.address_types import KINDS
+from signers.checks.freeze_checks import in_words
+from signers.errors import NodeError, utc
+from signers.web.forms import content_hash, stale_page_error
+from signers.web.rendering import PageRenderer, PageResponse
+from signers.workflow import governance_status
+from signers.workflow.node import Node
+from wire.address_list import Wanted, address_list
+from wire.fields import WireError
+from wire.trust_anchor import Anchor
+
+_ADDRESSES_PER_PAGE = 5
+
+
+class VaultPages:
+    """The views of vaults, for one browser session."""
+
+    def __init__(self, node: Node, renderer: PageRenderer) -> None:
+        self._node = node
+        self._renderer = renderer
+
+    def respond(self, method: str, path: str, form: Mapping[str, str]) -> PageResponse | None:
+        """Run the view for a path, or return None if the path is not a vault page. Raises NodeError."""
+        section, _, vault_id = path.removeprefix("/").partition("/")
+        views: dict[tuple[str, str], Callable[[], PageResponse]] = {
+            ("GET", "vaults"): self._vaults_page,
+            ("GET", "addresses"): lambda: self._addresses_page(vault_id, form),
+            ("GET", "vault"): lambda: self._join_page(vault_id),
+            ("POST", "lift"): lambda: self._lift_restriction(form),
+            ("POST", "vault"): lambda: self._join_vault(vault_id, form),
+        }
+        view = views.get((method, section))
+        return view() if view else None
+
+    def _vaults_page(self) -> PageResponse:
+        vaults = [self._vault_context(record.anchor) for record in self._node.store.anchors.all()]
+        return self._renderer.render("vaults.html", vaults=vaults, pending_status=governance_status.PENDING)
+
+    def _vault_context(self, anchor: Anchor) -> dict[str, object]:
+        store = self._node.store
+        return {
+            "id": anchor.vault_id,
+            "fingerprint": anchor.vault_words(),
+            "policy_status": governance_status.of_vault(store, anchor),
+            "freezes": [in_words(freeze) for freeze in store.freezes.standing(anchor.vault_id)],
+            "pending_changes": [
+                (change.parsed_intent.type, change.request_id, change.digest)
+                for change in store.pending_changes.of_vault(anchor.vault_id)
+            ],
+        }
+
+    def _lift_restriction(self, form: Mapping[str, str]) -> PageResponse:
+        """Lift the restriction that an approved but unverified governance change puts on this node."""
+        change = self._node.store.pending_changes.get(form.get("shown", ""))
+        if change is None:
+            raise NodeError("no_pending_change", "this change no longer restricts the node")
+        self._node.lift_restriction(change)
+        return self._renderer.redirect("/vaults")
+
+    def _addresses_page(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
+        """Derive addresses from the node's own root keys, for comparison with the coordinator's."""
+        root_keys = [key.extended() for key in self._node.anchor(vault_id).root_keys]
+        first = form.get("first", "0")
+        try:
+            query = Wanted(
+                chain=form.get("chain", "eth"),
+                type=form.get("type", ""),
+                first=int(first) if first.isdecimal() and len(first) < 11 else -1,
+                count=_ADDRESSES_PER_PAGE,
+            )
+            addresses = address_list(root_keys, query)["addresses"]
+        except WireError as error:
+            raise NodeError("bad_address", f"{error.field} {error.message}") from None
+        exported_at = self._node.store.anchors.exported().get(vault_id)
+        return self._renderer.render(
+            "addresses.html",
+            addresses=addresses,
+            exported_at=utc(exported_at) if exported_at else "",
+            chains=[(chain, chain == query.chain) for chain in KINDS],
+        )
+
+    def _join_page(self, vault_id: str) -> PageResponse:
+        """Show the trust anchor that the coordinator offers, for comparison with a holder."""
+        anchor = self._node.offered_anchor(vault_id)
+        return self._renderer.render(
+            "join_vault.html",
+            vault_id=vault_id,
+            fingerprint=anchor.vault_words(),
+            content_hash=content_hash(anchor.encode()),
+        )
+
+    def _join_vault(self, vault_id: str, form: Mapping[str, str]) -> PageResponse:
+        """Pin the offered trust anchor if it is still the anchor that the page displayed."""
+        anchor = self._node.offered_anchor(vault_id)
+        if content_hash(anchor.encode()) != form.get("shown"):
+            raise stale_page_error()
+        self._node.pin_anchor(anchor, checked_how=form.get("how", ""), pinned_by=getuser())
+        return self._renderer.redirect("/")

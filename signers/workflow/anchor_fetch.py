@@ -1,0 +1,32 @@
+"""An existing vault's trust anchor, built from the coordinator's data for the operator to compare (R6)."""
+
+from mpc.certificate import Certificate
+from mpc.errors import MPCError
+from signers.coordinator.responses import Beginning
+from signers.errors import NodeError
+from signers.store.anchors import first_anchor
+from wire.canonical_json import CanonicalError
+from wire.fields import WireError
+from wire.intent import Intent
+from wire.trust_anchor import Anchor
+
+
+def anchor_of(vault_id: str, origin: Beginning) -> Anchor:
+    """Return the trust anchor that all holders had when the vault got its key, from the coordinator's
+    response.
+
+    Only a holder can confirm that it is the right anchor. The node verifies all later changes from it. Raises
+    NodeError bad_anchor.
+    """
+    try:
+        intent, certificate = (
+            Intent.parse(origin.intent.encode()),
+            Certificate.parse(origin.certificate),
+        )
+        certificate.verify()
+    except (CanonicalError, WireError, MPCError) as error:
+        raise NodeError("bad_anchor", f"the site's answer proves nothing: {error}") from None
+    context = certificate.statement.context
+    if (intent.vault_id, intent.source) != (vault_id, None) or context.digest != intent.digest():
+        raise NodeError("bad_anchor", "the site's answer is not how this vault began")
+    return first_anchor(intent, certificate)

@@ -1,0 +1,367 @@
+"""The node's verdict on each request, and the decisions of its rules or its holder (R11, R13)."""
+
+import logging
+from collections.abc import Callable
+from dataclasses import replace
+
+from signers.checks import CheckedRequest, Checks
+from signers.checks.intent_checks import parse_intent
+from signers.checks.local_policy import Policy
+from signers.checks.request_checks import ENDED, WAITING
+from signers.checks.roster import UNPINNED
+from signers.checks.vote_counting import readable_decisions
+from signers.coordinator.responses import Documents
+from signers.errors import NodeError, Refusal, contained, plain
+from signers.store.identity import Identity
+from signers.store.request_ids import MAY_REOPEN
+from signers.store.requests import (
+    ASK,
+    AUTO,
+    CODE,
+    MAX_KEPT_BYTES,
+    MAX_OPEN_REQUESTS,
+    NOTICE,
+    OPEN,
+    OPERATOR,
+    PASSKEY,
+    REFUSED,
+    RULE,
+    RequestRecord,
+)
+from signers.store.store import Store
+from signers.store.undelivered import REFUSAL
+from signers.workflow import notices, request_status
+from signers.workflow.ceremony_runner import Runner
+from signers.workflow.introduction_exchange import Introducing
+from signers.workflow.request_description import describe
+from wire.approval import APPROVE, REJECT, WITHDRAW, Approval
+from wire.intent import DECREE_TYPES, RECOVERY, Intent
+from wire.manifest import Manifest
+
+log = logging.getLogger("quorate.node")
+
+_MAX_REASON = 500
+_UNREAD = Documents("", "", "", "", "")
+
+
+class Decisions:
+    """The service that checks requests, stores the verdicts, and signs this node's decisions."""
+
+    def __init__(
+        self, store: Store, identity: Identity, checks: Checks, runner: Runner, introducing: Introducing
+    ) -> None:
+        self._store = store
+        self._identity = identity
+        self._checks = checks
+        self._runner = runner
+        self._introducing = introducing
+        self._seen: object = None
+
+    # The holder's decisions
+
+    def check(self, record: RequestRecord, policy: Policy) -> CheckedRequest:
+        """Run all checks on a stored request again, with the current rules and time. Raises Refusal."""
+        if not record.intent:
+            raise Refusal(record.code, record.message)  # Its text was malformed and is not stored.
+        self._bind(record.documents())
+        checked = self._checks.request(record.documents(), policy)
+        self._checks.keep_rejections(checked.manifest, checked.source_manifest, checked.digest)
+        return checked
+
+    def approve(self, record: RequestRecord, policy: Policy) -> Approval:
+        """Check a request again, then sign and store the operator's approval. Raises Refusal."""
+        checked = self.check(record, policy)
+        if not checked.voter:
+            raise Refusal("no_vote", "this node is only told of this request: there is nothing to approve")
+        # The holder cannot have seen a request that this node fails to describe.
+        with contained():
+            describe(request_status.shown(self._store, record))
+        with self._store.database.transaction():
+            # If the operator has fixed the cause of an earlier refusal, that refusal is no longer reported.
+            self._store.requests.save(replace(record, verdict=ASK, code="", message=""))
+            return self._approve(checked, OPERATOR)
+
+    def follow(self, record: RequestRecord, policy: Policy) -> bool:
+        """Approve a request on the holder's passkey vote, if the rules accept that alone. Return whether they
+        do (R10).
+        """
+        try:
+            checked = self.check(record, policy)
+        except Refusal as refusal:
+            self.refuse(record.digest, refusal)
+            return False
+        if not checked.voter or not checked.by_passkey:
+            return False
+        with self._store.database.transaction():
+            self._approve(checked, PASSKEY)
+            # The coordinator's page does not show this node's warnings.
+            notices.approved_by_rule(self._store, checked.intent)
+        return True
+
+    def approve_by_code(self, checked: CheckedRequest) -> None:
+        """Approve a request that the holder has confirmed with a passkey and this node's confirmation code
+        (R33).
+        """
+        self._approve(checked, CODE)
+
+    def reject(self, record: RequestRecord, reason: str) -> Approval:
+        """Sign and store the holder's rejection, and abort the request's ceremonies.
+
+        A rejection ends the request in whatever state it is, and binds this node at once and for ever (R13).
+        """
+        decision = self._take_back(record, REJECT, reason)
+        with self._store.database.transaction():
+            self._store.requests.add_decision(decision, OPERATOR)
+            message = "the operator of this node rejected the request"
+            self._store.requests.refuse(record.digest, "rejected", message)
+            self._runner.reject(record.digest, reason)
+        return decision
+
+    def withdraw(self, record: RequestRecord, reason: str) -> Approval:
+        """Withdraw this node's approval. The node then never takes part, but the others may continue (R13).
+
+        Raises NodeError nothing_to_withdraw.
+        """
+        own = self._store.requests.own_decision(record.digest, self._identity.node_id)
+        if own is None or own.decision != APPROVE:
+            raise NodeError("nothing_to_withdraw", "this node has no approval of this request to take back")
+        decision = self._take_back(record, WITHDRAW, reason)
+        with self._store.database.transaction():
+            self._store.requests.add_decision(decision, OPERATOR)
+            message = "the operator of this node has taken its approval back"
+            self._store.requests.refuse(record.digest, "withdrawn", message)
+            self._runner.withdrawn(record.digest)
+        return decision
+
+    def _take_back(self, record: RequestRecord, decision: str, reason: str) -> Approval:
+        """Return a signed rejection or withdrawal of the request."""
+        return Approval(
+            digest=bytes.fromhex(record.digest),
+            decision=decision,
+            node_id=self._identity.node_id,
+            time=self._store.now(),
+            reason=plain(reason, _MAX_REASON),
+        ).signed_by(self._identity.sign)
+
+    # Requests that the coordinator presents
+
+    def consider(
+        self,
+        documents: Documents,
+        policy: Policy,
+        on_approved: Callable[[CheckedRequest], None] | None = None,
+    ) -> bool:
+        """Check and store a request that the coordinator presents, and approve it if a rule says so.
+
+        Return False if the request is already known, or if too many requests are open. `on_approved` is
+        called with a request that a rule has just approved.
+        """
+        stored = self._store.requests.get(documents.digest)
+        if stored is not None and stored.manifest:
+            self._shown_again(stored)
+            return False
+        if stored is None and not self._room():
+            return False
+        checked = self._judge(documents, policy)
+        if checked is not None and on_approved is not None:
+            on_approved(checked)
+        return True
+
+    def _shown_again(self, record: RequestRecord) -> None:
+        """Reopen a closed request that the coordinator presents as open, as after a restore from an old dump.
+
+        The node must list the request as known again, or the coordinator would present it in every response.
+        A request that has ended for good is refused and never starts again (R13).
+        """
+        if record.state == OPEN:
+            return
+        # The coordinator gets back the lost requests that this node can prove
+        # (`signers/workflow/restore_upload.py`).
+        may_run_again = record.state in MAY_REOPEN or record.digest in self._store.history.digests()
+        with self._store.database.transaction():
+            self._store.requests.open_again(record.digest)
+            if not may_run_again and record.verdict != NOTICE:
+                message = (
+                    f"this request has ended ({record.state}) and is shown as open again: make a new one"
+                )
+                self._store.requests.refuse(record.digest, ENDED, message)
+            self._store.unsent.again()
+
+    def refuse(self, digest: str, refusal: Refusal) -> None:
+        """Log a refusal to take part in a request, and store it so that it is reported to the coordinator."""
+        _log_refusal(digest, refusal)
+        self._store.log(refusal.code, f"request {digest}: {refusal.message}")
+        if self._store.requests.get(digest) is not None:
+            self._store.requests.refuse(digest, refusal.code, refusal.message)
+        elif self._room():
+            self._save(digest, _UNREAD, REFUSED, refusal)
+
+    def review(self, policy: Policy) -> None:
+        """Check refused requests again if rules, pins, anchors or other inputs have changed, or a wait has
+        ended.
+        """
+        store = self._store
+        tables = (store.pins, store.anchors, store.freezes, store.introductions, store.pending_changes)
+        inputs = (policy, *(each.revision() for each in tables))
+        changed, self._seen = inputs != self._seen, inputs
+        if not self._store.requests.any_refused():
+            return
+        # The coordinator must receive a refusal before the node revises it, or it would start the request
+        # again.
+        unreported = {each.key[0] for each in self._store.unsent.of(REFUSAL)}
+        for record in self._store.requests.all():
+            if record.verdict != REFUSED or not record.manifest or record.attempt or record.code == ENDED:
+                continue
+            is_temporary = record.code in WAITING and record.digest not in unreported
+            if changed or (is_temporary and self._checks.is_due(record, policy)):
+                self._judge(record.documents(), policy)
+
+    def _room(self) -> bool:
+        """Return whether another request may be stored. A hostile coordinator must not be able to fill the
+        disk.
+        """
+        if self._store.requests.fewer_than(MAX_OPEN_REQUESTS, MAX_KEPT_BYTES):
+            return True
+        log.warning("event=too_many_requests limit=%d bytes=%d", MAX_OPEN_REQUESTS, MAX_KEPT_BYTES)
+        return False
+
+    def _judge(self, documents: Documents, policy: Policy) -> CheckedRequest | None:
+        """Check a request and store the verdict. Return the checked request if a rule just approved it."""
+        digest = documents.digest
+        own = self._store.requests.own_decision(digest, self._identity.node_id)
+        try:
+            self._bind(documents)
+            checked = self._checks.request(documents, policy)
+            if own is not None and own.decision == REJECT:
+                raise Refusal("rejected", "the operator of this node rejected the request")  # R13
+            presented = readable_decisions(documents.decisions)
+            self._checks.keep_rejections(
+                checked.manifest,
+                checked.source_manifest,
+                checked.digest,
+                presented.by_node,
+                presented.by_passkey,
+            )
+        except Refusal as refusal:
+            self._store.log(refusal.code, f"request {digest}: {refusal.message}")
+            self._save(digest, documents, REFUSED, refusal)
+            _log_refusal(digest, refusal)
+            self._notify(digest)
+            if refusal.code == UNPINNED:
+                # Other nodes may still need this node's introductions of the new members that it has pinned.
+                self._introducing.consider(documents)
+            return None
+        verdict = NOTICE if not checked.voter else AUTO if checked.automatic else ASK
+        approves = verdict == AUTO and own is None
+        with self._store.database.transaction():
+            self._save(digest, documents, verdict)
+            if checked.intent.makes_shares:
+                self._introducing.consider(documents)
+            if approves:
+                self._approve(checked, RULE)
+                notices.approved_by_rule(self._store, checked.intent)
+            if verdict == NOTICE:
+                self._notify(digest)
+                intent = checked.intent
+                self._store.log(
+                    f"{intent.type.lower()}_notice",
+                    f"request {digest}: the {intent.type} of vault {intent.vault_id} leaves this node without"
+                    " a vote; if you do not agree, tell the other holders at once (R17)",
+                )
+        log.info(
+            "event=request request=%s type=%s digest=%s verdict=%s",
+            checked.intent.request_id,
+            checked.intent.type,
+            digest[:16],
+            verdict,
+        )
+        return checked if approves else None
+
+    def _bind(self, documents: Documents) -> None:
+        """Refuse a request whose id this node has seen with another digest (R10). Raises Refusal."""
+        with contained():
+            request_id = parse_intent(documents.intent).request_id
+        if not self._store.request_ids.bind(request_id, documents.digest):
+            raise Refusal(
+                "request_id_reused",
+                f"the coordinator has shown this node another request with the id {request_id}",
+            )
+
+    def _notify(self, digest: str) -> None:
+        """Queue a notice if the holder must learn of a request that asks for no approval now (R17)."""
+        record = self._store.requests.get(digest)
+        if record is None or not record.manifest:
+            return
+        # A holder who also votes on the Recovery is otherwise asked only when the delay is over.
+        is_recovery = Intent.parse(record.intent.encode()).type == RECOVERY
+        if record.verdict == NOTICE or (is_recovery and self._holds_share_of(record.vault_id)):
+            notices.takeover(self._store, record)
+
+    def _holds_share_of(self, vault_id: str) -> bool:
+        return any(share.vault_id == vault_id for share in self._store.shares.active())
+
+    def _approve(self, checked: CheckedRequest, origin: str) -> Approval:
+        """Sign and store this node's approval with its `origin`. If the node has already decided, return that
+        decision.
+        """
+        existing = self._store.requests.own_decision(checked.digest.hex(), self._identity.node_id)
+        if existing is not None:
+            self._store.requests.take_over(checked.digest.hex(), self._identity.node_id, origin)
+            return existing
+        approval = Approval(
+            digest=checked.digest,
+            decision=APPROVE,
+            node_id=self._identity.node_id,
+            # A slow clock must not make an approval older than the request.
+            time=max(self._store.now(), checked.intent.not_before),
+        ).signed_by(self._identity.sign)
+        with self._store.database.transaction():
+            self._store.requests.add_decision(approval, origin)
+            self._store.approved_payments.add(checked.intent, approval.time)
+            if checked.intent.type in DECREE_TYPES:
+                self._restrict(checked.intent)
+        return approval
+
+    def _restrict(self, intent: Intent) -> None:
+        """Restrict this node by a governance change from the moment of its approval
+        (`signers/checks/pending_restrictions.py`).
+        """
+        record = self._store.requests.get(intent.digest().hex())
+        anchor = self._checks.anchor(intent)
+        self._store.pending_changes.add(intent, record.new_policy if record else "", anchor.main_group_id)
+
+    def _save(self, digest: str, documents: Documents, verdict: str, refusal: Refusal | None = None) -> None:
+        """Store a request with this node's verdict on it."""
+        existing = self._store.requests.get(digest)
+        to_store, request_id, vault_id, group_id = documents, "", "", ""
+        try:
+            with contained():
+                intent = Intent.parse(documents.intent.encode())
+                request_id, vault_id, group_id = intent.request_id, intent.vault_id, intent.target.group_id
+                Manifest.parse(documents.manifest.encode())
+        except Refusal:
+            to_store = _UNREAD  # Nobody can approve a malformed request, so its text is not stored.
+        self._store.requests.save(
+            RequestRecord(
+                digest=digest,
+                request_id=request_id,
+                vault_id=vault_id,
+                group_id=group_id,
+                intent=to_store.intent,
+                manifest=to_store.manifest,
+                source_manifest=to_store.source_manifest,
+                policy=to_store.policy,
+                new_policy=to_store.new_policy,
+                proofs=to_store.proofs(),
+                verdict=verdict,
+                code=refusal.code if refusal else "",
+                message=refusal.message if refusal else "",
+                received_at=existing.received_at if existing and existing.manifest else self._store.now(),
+            )
+        )
+
+
+def _log_refusal(digest: str, refusal: Refusal) -> None:
+    log.warning(
+        "event=refused digest=%s code=%s detail=%s", digest[:16], refusal.code, plain(refusal.message, 500)
+    )

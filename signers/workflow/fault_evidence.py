@@ -1,0 +1,50 @@
+"""The collection of evidence when a participant's signed message proves a fault (R22)."""
+
+from collections.abc import Mapping
+
+from mpc.errors import ProtocolAbort
+from signers.errors import SessionAbort
+from signers.session_channel import Equivocation, ForeignMessage
+from signers.store.evidence import EQUIVOCATION, FAULT, SEEN, SPLIT_VIEW
+from signers.store.sessions import SessionRecord
+from signers.store.store import Store
+from wire.envelope import Envelope
+
+
+def keep_evidence(store: Store, record: SessionRecord, error: SessionAbort) -> None:
+    """Store the pair of envelopes that proves an equivocation or a split view, if `error` has one."""
+    if isinstance(error, Equivocation):
+        store.evidence.keep(record.session_id, EQUIVOCATION, error.first, error.second)
+    elif isinstance(error, ForeignMessage):
+        # N05: a message from another session that this node knows is only a replay, and is no evidence.
+        own = store.sessions.outgoing(record.session_id, record.round)
+        foreign = error.envelope.session_id.hex()
+        replayed = foreign != record.session_id and store.sessions.get(foreign) is not None
+        if own is not None and not replayed:
+            store.evidence.keep(record.session_id, SPLIT_VIEW, Envelope.parse(own), error.envelope)
+
+
+def keep_fault(
+    store: Store, record: SessionRecord, error: ProtocolAbort, envelopes: Mapping[int, Envelope]
+) -> None:
+    """Store the signed message in which the protocol found a fault, together with this node's own of that
+    round.
+
+    The message is also stored as this node received it; if the echoes differ, the messages of the previous
+    round are. If another participant or the coordinator has a different message from the same sender and
+    round, the two prove that the sender equivocated (N03).
+    """
+    own = store.sessions.outgoing(record.session_id, record.round)
+    if own is None or error.index not in envelopes:
+        return
+    split = error.code == "echo_mismatch"
+    kind = SPLIT_VIEW if split else FAULT
+    store.evidence.keep(record.session_id, kind, Envelope.parse(own), envelopes[error.index])
+    received = [envelopes[error.index]]
+    if split and record.round > 0:
+        before = (
+            store.sessions.incoming(record.session_id, record.round - 1, sender) for sender in envelopes
+        )
+        received = [Envelope.parse(each) for each in before if each is not None]
+    for envelope in received:
+        store.evidence.keep(record.session_id, SEEN, envelope, envelope)

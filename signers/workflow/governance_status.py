@@ -1,0 +1,56 @@
+"""Status texts that tell the holder whether a policy change or role change is in force (R12, R16).
+
+They never repeat what the coordinator reports about a request. Everything comes from what the node has
+verified.
+"""
+
+from signers.store.requests import RequestRecord
+from signers.store.store import Store
+from wire.intent import DECREE_TYPES, POLICY_CHANGE, Intent
+from wire.trust_anchor import Anchor
+
+PENDING = "not verified by this node, which allows only what both the old and the new state allow"
+
+
+def of_vault(store: Store, anchor: Anchor) -> str:
+    """Return a text that says whether the policy and Main group in the trust anchor bind every signing
+    quorum.
+    """
+    status = store.policy_status.get(anchor.vault_id)
+    if status is None or status.statement.governance != (
+        anchor.policy_hash,
+        anchor.main_group_id,
+        anchor.main_since,
+    ):
+        gaps = "no other node has confirmed it"
+    elif status.gaps:
+        gaps = "; ".join(status.gaps)
+    else:
+        return "in force: every signing quorum includes a node that enforces it"
+    return f"enforced by this node, but other nodes may still sign without it: {gaps}"
+
+
+def of_request(store: Store, record: RequestRecord) -> str:
+    """Return the status of the governance change that a request makes, or "" for other types and before any
+    approval.
+    """
+    intent = Intent.parse(record.intent.encode()) if record.intent else None
+    if intent is None or intent.type not in DECREE_TYPES:
+        return ""
+    if store.pending_changes.get(record.digest) is not None:
+        return PENDING
+    anchor = store.anchors.unauthenticated(intent.vault_id)
+    if anchor is not None and _is_current(intent, anchor):
+        return of_vault(store, anchor)
+    if store.history.get([record.digest]):
+        return "verified by this node, and replaced by a later change"
+    return (
+        "not verified by this node" if store.requests.decided_by(record.digest, store.card().node_id) else ""
+    )
+
+
+def _is_current(intent: Intent, anchor: Anchor) -> bool:
+    """Return whether the trust anchor has exactly the policy or Main group that this change sets."""
+    if intent.type == POLICY_CHANGE:
+        return intent.new_policy_hash == anchor.policy_hash
+    return (intent.target.group_id, intent.not_before) == (anchor.main_group_id, anchor.main_since)

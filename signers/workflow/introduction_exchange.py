@@ -1,0 +1,111 @@
+"""The exchange of introductions, by which nodes tell each other whom their operators pinned (R5).
+
+The node introduces only a peer that would receive a share in a request that it is asked about, and only if
+its operator has pinned that peer. Received introductions count only where policy.toml allows them
+(`signers/checks/introduced_nodes.py`).
+"""
+
+import logging
+import time
+
+from signers.checks.introduced_nodes import counts
+from signers.checks.local_policy import Policy
+from signers.checks.roster import UNPINNED
+from signers.coordinator.responses import Documents
+from signers.coordinator.transport import Transport, TransportError
+from signers.errors import plain
+from signers.store.encryption import DataKey
+from signers.store.identity import Identity
+from signers.store.store import Store
+from signers.store.undelivered import INTRODUCTION
+from wire.intent import Intent
+from wire.introduction import Introduction
+from wire.manifest import Manifest
+from wire.node_api_limits import MAX_INTRODUCTIONS
+
+log = logging.getLogger("quorate.node")
+
+_PAUSE_S = 60.0
+
+
+class Introducing:
+    """The sender and receiver of one unlocked node's introductions."""
+
+    def __init__(self, store: Store, identity: Identity, data_key: DataKey) -> None:
+        self._store = store
+        self._identity = identity
+        self._data_key = data_key
+        self._failed_at = float("-inf")
+
+    def consider(self, documents: Documents) -> None:
+        """Sign and queue an introduction for each new holder in a request whom the operator has pinned.
+
+        The documents must be well-formed.
+        """
+        intent = Intent.parse(documents.intent.encode())
+        if not intent.makes_shares or not documents.source_manifest:
+            return
+        manifest, source = (
+            Manifest.parse(text.encode()) for text in (documents.manifest, documents.source_manifest)
+        )
+        own_id = self._identity.node_id
+        # Only the introductions of source holders count, and never those of service signers (R1).
+        if own_id not in source.node_ids or self._store.card().kind == "service":
+            return
+        not_new = {*source.node_ids, *self._store.anchors.revoked(intent.vault_id)}
+        for card in manifest.holders:
+            pin = self._store.pins.get(card.node_id, self._data_key) if card.node_id not in not_new else None
+            if pin is not None and pin.matches(card):
+                keys = card.signing_key, card.encryption_key
+                introduction = Introduction(intent.digest(), card.node_id, *keys, pin.kind, own_id)
+                self._store.introductions.keep(introduction.signed_by(self._identity.sign), delivered=False)
+
+    def exchange(self, transport: Transport, policy: Policy) -> bool:
+        """Send new introductions, and fetch those for requests that wait for a pin. Return whether any was
+        new.
+
+        A failure is only logged, so that the rest of the node keeps working. The exchange is retried later.
+        """
+        undelivered = self._store.unsent.of(INTRODUCTION)[:MAX_INTRODUCTIONS]
+        removed = self._store.pins.removed() if undelivered else ()
+        own = [each for each in undelivered if each.key[1] not in removed]
+        refused = self._store.requests.refused_as(UNPINNED)
+        waiting = [digest for digest, vault_id in refused if policy.lets_introduce(vault_id)]
+        if not (own or waiting) or time.monotonic() - self._failed_at < _PAUSE_S:
+            return False
+        try:
+            received = transport.introduce(
+                [Introduction.parse(each.body[0].encode()) for each in own], waiting
+            )
+        except TransportError as error:
+            self._failed_at = time.monotonic()
+            log.warning("event=not_introduced code=%s detail=%s", error.code, plain(error.message))
+            return False
+        self._store.unsent.taken(own)
+        # Unlike `any`, `sum` processes every introduction.
+        return (
+            sum(self._hear(introduction) for introduction in received if introduction.digest.hex() in waiting)
+            > 0
+        )
+
+    def _hear(self, introduction: Introduction) -> bool:
+        """Store a received introduction if it is valid for a stored request. Return whether it is new."""
+        record = self._store.requests.get(introduction.digest.hex())
+        if record is None:
+            return False
+        manifest, source = (
+            Manifest.parse(text.encode()) for text in (record.manifest, record.source_manifest)
+        )
+        # Every check validates the introductions again. This test only keeps invalid ones from filling the
+        # disk.
+        if introduction.node_id not in manifest.node_ids or not counts(
+            introduction, introduction.digest, source, ()
+        ):
+            return False
+        if not self._store.introductions.keep(introduction):
+            return False
+        introducer, node_id = introduction.introducer, introduction.node_id
+        message = f"request {record.digest}: {introducer} has compared and pinned {node_id}"
+        self._store.log("introduced", message)
+        log.info("event=introduced digest=%s detail=%s", record.digest[:16], message)
+        return True

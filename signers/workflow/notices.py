@@ -1,0 +1,93 @@
+"""The texts of notices: events that the holder must learn of although no approval is asked for.
+
+The functions here queue the notices, and `signers/workflow/notifier.py` sends them.
+"""
+
+from signers.checks import freeze_checks
+from signers.checks.delay import DELAYED
+from signers.checks.requesters import requester_of
+from signers.checks.roster import UNPINNED
+from signers.errors import utc
+from signers.store.notice_queue import DUPLICATE, EVENT, REFUSED, TAKEOVER, Notice
+from signers.store.pending_changes import PendingChange
+from signers.store.requests import NOTICE, RequestRecord
+from signers.store.store import Store
+from signers.workflow import double_payments, request_status
+from signers.workflow.notification_text import MAX_NOTIFICATION_BYTES, shortened
+from wire.freeze import Freeze
+from wire.intent import Intent
+from wire.vault_policy import VaultPolicy
+
+# This setting holds the encrypted address of the holder's notification channel.
+CHANNEL = "channel"
+_HOUR_MS = 3600 * 1000
+
+
+def takeover(store: Store, record: RequestRecord) -> None:
+    """Tell the holder at once about a request that replaces holders or the Main group (R17)."""
+    if record.verdict == NOTICE:
+        advice = "You have no vote in it. If you did not expect it, call the other holders at once."
+    else:
+        later = "waits for the delay of its rule" if record.code == DELAYED else f"refuses it ({record.code})"
+        advice = (
+            f"Your node {later}. If you did not expect it, run `reject {record.digest[:16]}` on your node and"
+            " call the other holders."
+        )
+    end = f"\n\n{Intent.parse(record.intent.encode()).type} request {record.request_id}. {advice}"
+    description = request_status.in_short(store, record)
+    text = shortened(description, MAX_NOTIFICATION_BYTES - len(end.encode())) + end
+    # A request that was first shown with wrong documents gets a second notice when it turns out to be valid.
+    kind = TAKEOVER if record.code in ("", DELAYED, UNPINNED) else REFUSED
+    store.notices.add(Notice(f"{kind} {record.digest}", text, store.now()))
+
+
+def approved_by_rule(store: Store, intent: Intent) -> None:
+    """Tell the holder if a rule has approved a possible double payment, at most once an hour for a vault."""
+    if not store.setting(CHANNEL):
+        return
+    key = f"{DUPLICATE} {intent.vault_id} {store.now() // _HOUR_MS}"
+    # If an API client has signed two external ids, it intends two payments.
+    if store.notices.has(key) or requester_of(store, intent.digest().hex()).api_key:
+        return
+    if messages := double_payments.warnings(store, intent):
+        text = (
+            f"Your rule has approved request {intent.request_id} of vault {intent.vault_id}.\n{messages[0]}"
+        )
+        store.notices.add(Notice(key, text, store.now()))
+
+
+def vault_frozen(store: Store, freeze: Freeze) -> None:
+    """Tell the holder that a holder has frozen a vault."""
+    text = f"{freeze_checks.in_words(freeze)} Your node signs nothing for it until a PolicyChange lifts the freeze."
+    store.notices.add(Notice(f"{EVENT} freeze {freeze.digest().hex()}", text, store.now()))
+
+
+def change_not_verified(store: Store, change: PendingChange, reason: str) -> None:
+    """Tell the holder that a change which this node approved has ended without a proof of its success."""
+    text = (
+        f"You approved the {change.parsed_intent.type} {change.request_id} of vault {change.vault_id}, and"
+        f" {reason}. Your node still allows only what both the old and the new state allow. Ask the other"
+        " holders whether they approved it. If it really failed, or you no longer want it, run"
+        f" `changes lift {change.request_id}` on your node."
+    )
+    if store.notices.add(Notice(f"{EVENT} unverified {change.digest}", text, store.now())):
+        store.log("change_not_verified", text)
+
+
+def group_erased(store: Store, intent: Intent, policy: VaultPolicy) -> None:
+    """Tell the holder that this node has verified an Erase of one of its groups (R16)."""
+    text = (
+        f"The Main group of vault {intent.vault_id} approved Erase {intent.request_id}. Your node no longer"
+        f" uses its shares of group {intent.target.group_id}, and erases them at"
+        f" {utc(store.now() + policy.erase_grace)}. Confirm this with a holder of the Main group, then"
+        " destroy the backups that contain these shares."
+    )
+    store.notices.add(Notice(f"{EVENT} erase {intent.digest().hex()}", text, store.now()))
+    store.log("group_retired", text)
+
+
+def check_expired_changes(store: Store) -> None:
+    """Report the pending changes that have expired, because a coordinator can also stay silent about them."""
+    for change in store.pending_changes.all():
+        if store.now() >= change.parsed_intent.expires:
+            change_not_verified(store, change, "it expired before your node saw a proof of its success")

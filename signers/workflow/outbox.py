@@ -1,0 +1,177 @@
+"""The body of a node's sync request, built from its undelivered items."""
+
+import logging
+from base64 import b64encode
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+
+from signers import __version__
+from signers.coordinator.responses import Answer
+from signers.errors import plain
+from signers.store import backup_records
+from signers.store.evidence import SEEN
+from signers.store.notification_log import WRONG_CODE
+from signers.store.store import Store
+from signers.store.undelivered import (
+    ANSWER,
+    AUDIT_WORD,
+    DECISION,
+    EVIDENCE,
+    MESSAGE,
+    REFUSAL,
+    STATEMENT,
+    Item,
+)
+from signers.workflow.signing_sessions import Signing
+from wire.canonical_json import Json, parse_json
+from wire.holder_card import HolderCard
+from wire.node_api_limits import MAX_CODE, MAX_EPOCHS, MAX_ITEMS, MAX_REASON, MAX_WORDS
+
+log = logging.getLogger("quorate.node")
+
+CARD_DELIVERED = "card_delivered"
+
+# This is below the coordinator's body limit, with room for base64 (4 bytes for 3) and JSON.
+MAX_CALL_BYTES = 2 << 20
+# This maps each kind of item to its list in the request body. Messages get their space before evidence.
+_LISTS = {
+    DECISION: "decisions",
+    REFUSAL: "refusals",
+    ANSWER: "refusals",
+    STATEMENT: "statements",
+    AUDIT_WORD: "words",
+    MESSAGE: "messages",
+    EVIDENCE: "evidence",
+}
+# Other nodes wait for the items in these lists.
+_URGENT = ("decisions", "messages")
+
+
+@dataclass(frozen=True)
+class Outbox:
+    """The items for one request to the coordinator, by the name of their list. No list is empty.
+
+    `more` is true if some items did not fit and wait for the next request.
+    """
+
+    lists: Mapping[str, list[Item]] = field(default_factory=dict)
+    cards: tuple[HolderCard, ...] = ()
+    signing: Signing | None = None
+    more: bool = False
+
+    @classmethod
+    def collect(cls, store: Store, signing: Signing) -> "Outbox":
+        """Collect all undelivered items, as far as they fit into one request."""
+        return cls._fitting((*signing.undelivered(), *store.unsent.among(tuple(_LISTS))), store, signing)
+
+    @classmethod
+    def of_operator(cls, store: Store) -> "Outbox":
+        """Collect only the undelivered decisions and the changed card, for a CLI command to send."""
+        return cls._fitting(store.unsent.of(DECISION), store, None)
+
+    @classmethod
+    def _fitting(cls, items: Iterable[Item], store: Store, signing: Signing | None) -> "Outbox":
+        """Build an outbox from those of `items` that fit the size and count limits of one request."""
+        lists: dict[str, list[Item]] = {}
+        bytes_left, more = MAX_CALL_BYTES, False
+        for item in items:
+            name = _LISTS[item.kind]
+            size = sum(len(each) for each in item.body if isinstance(each, bytes))
+            count, bytes_left = len(lists.get(name, ())), bytes_left - size
+            # One message is always sent, however large. Evidence that does not fit must not set `more`, which
+            # would hurry the next request.
+            fits = not size or bytes_left >= 0 or (item.kind is MESSAGE and not count)
+            if fits and count < (MAX_WORDS if item.kind is AUDIT_WORD else MAX_ITEMS[name]):
+                lists.setdefault(name, []).append(item)
+            elif item.kind is not EVIDENCE:
+                more = True
+        # The coordinator received version 1 of the card at enrolment.
+        card, delivered = store.card(), int(store.setting(CARD_DELIVERED) or 1)
+        return cls(lists, (card,) if card.version > delivered else (), signing, more)
+
+    @property
+    def urgent(self) -> "Outbox":
+        """Return an outbox with only the items that other nodes wait for."""
+        return Outbox({name: self.lists[name] for name in _URGENT if name in self.lists}, (), self.signing)
+
+    def items(self) -> dict[str, Json]:
+        """Return the JSON body that submits only the urgent items, without a sync."""
+        return {**{name: self._said(name) for name in _URGENT}, "early": self._early()}
+
+    def _early(self) -> list[Json]:
+        """Return, for each decision, the first-round messages that accompany it, as far as they fit."""
+        bytes_left, per_decision = MAX_CALL_BYTES, list[Json]()
+        for decision in self.lists.get("decisions", ()):
+            messages = self.signing.prepared(decision.key[0]) if self.signing else []
+            bytes_left -= sum(map(len, messages))
+            per_decision.append([_base64(each) for each in messages if bytes_left >= 0])
+        return per_decision
+
+    def _said(self, name: str) -> list[Json]:
+        return [_json(each) for each in self.lists.get(name, ())]
+
+    def body(self, store: Store) -> dict[str, Json]:
+        """Return the JSON body of a sync request: the items, and what the node already knows."""
+        newest = store.audit_words.newest()
+        return {
+            "software": __version__,
+            "known": store.requests.open_digests(),
+            "sessions": {record.session_id: record.round for record in store.sessions.listed()}
+            | (self.signing.rounds() if self.signing else {}),
+            **{name: self._said(name) for name in (*_URGENT, "refusals", "statements", "evidence")},
+            # The coordinator uses the epochs to detect a node that is behind (R30).
+            "epochs": store.shares.epochs(MAX_EPOCHS),
+            "audit": {"seen": newest.checkpoint.sequence if newest else 0, "words": self._said("words")},
+            "cards": [card.to_json() for card in self.cards],
+            "backups": backup_records.known(store),
+            # These are the votes of this holder's passkeys that the node already has.
+            "passkeys": {
+                stored.vote.digest.hex(): stored.vote.decision
+                for stored in store.passkeys.open_of(store.card().node_id)
+            },
+        }
+
+    def mark_delivered(self, store: Store, response: Answer) -> bool:
+        """Mark the items that the coordinator accepted. The others are sent again while they are relevant.
+
+        Return whether something was sent and everything was accepted.
+        """
+        failed = {error.item for error in response.errors}
+        for error in response.errors:
+            log.warning(
+                "event=item_not_taken item=%s code=%s detail=%s",
+                plain(error.item),
+                plain(error.code),
+                plain(error.message),
+            )
+        accepted = [
+            item
+            for name, items in self.lists.items()
+            for position, item in enumerate(items)
+            # Statements about the audit log concern the coordinator itself. If it refuses them, they are not
+            # sent again.
+            if item.kind is AUDIT_WORD or f"{name}[{position}]" not in failed
+        ]
+        store.unsent.taken(self.signing.mark_delivered(accepted) if self.signing else accepted)
+        if self.cards and "cards[0]" not in failed:
+            store.set_setting(CARD_DELIVERED, str(self.cards[0].version))
+        return bool(self.lists or self.cards) and not failed
+
+
+def _json(item: Item) -> Json:
+    kind, key, body = item.kind, item.key, item.body
+    if kind is MESSAGE:
+        return _base64(body[0])
+    if kind is EVIDENCE:
+        second = "" if key[1] == SEEN else _base64(body[1])
+        return {"session_id": key[0], "kind": key[1], "first": _base64(body[0]), "second": second}
+    if kind is REFUSAL or kind is ANSWER:
+        # Feedback on a confirmation code is sent as a refusal, although its request still waits for the
+        # holder.
+        code, message = (key[1], body[0]) if kind is REFUSAL else (WRONG_CODE, key[1])
+        return {"digest": key[0], "code": code[:MAX_CODE], "message": message[:MAX_REASON]}
+    return parse_json(body[0].encode())
+
+
+def _base64(data: bytes) -> str:
+    return b64encode(data).decode()

@@ -1,0 +1,187 @@
+"""The exchange of policy statements with the coordinator (`wire/policy_statement.py`).
+
+The node sends its statement for a vault whenever that changes, and when the coordinator announces an update.
+The response has the governance changes that the node lacks, the vault's signing groups, and the statements of
+the other nodes. The node verifies all of it.
+"""
+
+import logging
+import time
+from collections.abc import Iterable
+from contextlib import suppress
+
+from signers.checks import Checks, policy_enforcement
+from signers.checks.certificate_chain import Proofs, read_certificates
+from signers.checks.policy_enforcement import KnownSet
+from signers.coordinator.responses import ShownGroup
+from signers.coordinator.transport import Transport
+from signers.errors import NodeError, Refusal, contained, plain
+from signers.store.anchors import holders_of
+from signers.store.database import TakenOver
+from signers.store.encryption import DataKey
+from signers.store.identity import Identity
+from signers.store.policy_status import PolicyStatus
+from signers.store.store import Store
+from signers.workflow.group_erasure import Erasing
+from wire.manifest import Manifest
+from wire.policy_statement import KnownGroup, PolicyStatement
+from wire.trust_anchor import Anchor
+
+log = logging.getLogger("quorate.node")
+
+# A coordinator of 0.2.0 has no such route, and a failure here must not slow down the rest of the node.
+_PAUSE_S = 60.0
+# Ceremonies wait meanwhile, so a node with many vaults spreads them over several turns.
+_VAULTS_PER_TURN = 4
+
+
+class PolicySync:
+    """The queue of vaults whose policy statement one unlocked node has to exchange."""
+
+    def __init__(
+        self, store: Store, identity: Identity, data_key: DataKey, checks: Checks, erasing: Erasing
+    ) -> None:
+        self._store = store
+        self._identity = identity
+        self._data_key = data_key
+        self._checks = checks
+        self._erasing = erasing
+        self._due: dict[str, None] = {}
+        # These vaults' last statement reports an open ceremony, which may end without a new certificate.
+        self._unsettled: set[str] = set()
+        # This caches the parsed sets by certificate hash, because a vault that is refreshed daily has
+        # thousands.
+        self._sets: dict[bytes, KnownSet | None] = {}
+        self._started = False
+        self._paused_until = 0.0
+
+    @property
+    def has_more(self) -> bool:
+        """Return whether another turn should follow at once."""
+        return bool(self._due or self._store.anchors.changed) and time.monotonic() >= self._paused_until
+
+    def exchange(self, transport: Transport, announced: Iterable[str]) -> bool:
+        """Exchange the statements that are due, and return whether a governance change was applied.
+
+        `announced` holds the ids of the vaults for which the coordinator has announced an update.
+        """
+        self._collect(announced)
+        applied = False
+        for vault_id in list(self._due)[:_VAULTS_PER_TURN]:
+            if time.monotonic() < self._paused_until:
+                break
+            del self._due[vault_id]
+            try:
+                with contained():
+                    applied = self._exchange(transport, vault_id) or applied
+            except TakenOver:
+                raise
+            except NodeError as error:
+                # The vault goes to the end of the queue, so that it cannot block the others.
+                self._due[vault_id], self._paused_until = None, time.monotonic() + _PAUSE_S
+                detail = plain(error.message, 500)
+                log.warning(
+                    "event=policy_sync_failed vault=%s code=%s detail=%s", vault_id, error.code, detail
+                )
+        return applied
+
+    def _collect(self, announced: Iterable[str]) -> None:
+        """Queue the vaults in which this node has held a share, if they were announced or their statement
+        changed.
+        """
+        store, announced = self._store, set(announced)
+        candidates, store.anchors.changed = store.anchors.changed | announced | self._unsettled, set()
+        if not self._started:
+            candidates |= {each.anchor.vault_id for each in store.anchors.all()}
+        for vault_id in sorted(candidates - self._due.keys()):
+            has_held_share = any(each.certificate for each in store.shares.of_vault(vault_id))
+            if has_held_share and (vault_id in announced or self._is_outdated(vault_id)):
+                self._due[vault_id] = None
+        self._started = True
+
+    def _is_outdated(self, vault_id: str) -> bool:
+        status = self._store.policy_status.get(vault_id)
+        # An announcement may have been lost with the previous process.
+        if status is None or (status.gaps and not self._started):
+            return True
+        with suppress(Refusal):
+            return status.statement != self._statement(self._anchor(vault_id))
+        return True
+
+    def _exchange(self, transport: Transport, vault_id: str) -> bool:
+        """Send one vault's statement, and verify and apply the response. Return whether the governance
+        changed.
+        """
+        anchor = self._anchor(vault_id)
+        sent = self._statement(anchor)
+        response = transport.policies(sent)
+        proofs = Proofs(self._store.anchors, self._data_key, anchor, read_certificates(response.certificates))
+        # An Erase is verified against the policy of its time.
+        self._erasing.take(response.erasures)
+        # The changes come before the rosters: a node refuses a change that an older set of Main decided.
+        self._checks.apply_changes(vault_id, proofs, response.decrees)
+        rosters = [self._certified(anchor, proofs, each) for each in response.groups]
+        own = self._statement(self._anchor(vault_id))
+        self._unsettled = self._unsettled - {vault_id} | ({vault_id} if own.open_ceremony else set())
+        if own == sent:
+            gaps = policy_enforcement.gaps(own, self._known_sets(vault_id), rosters, response.statements)
+            self._store.policy_status.save(PolicyStatus(own, tuple(gaps)))
+        else:
+            self._due[vault_id] = None
+        return own.governance != sent.governance
+
+    def _known_sets(self, vault_id: str) -> list[KnownSet]:
+        """Return every certified set of the vault that can sign."""
+        sets = []
+        for certificate_hash, group_id in self._store.anchors.sets(vault_id):
+            if certificate_hash not in self._sets:
+                self._sets[certificate_hash] = self._read_set(certificate_hash)
+            if known := self._sets[certificate_hash]:
+                sets.append(known._replace(group_id=group_id))
+        return sets
+
+    def _read_set(self, certificate_hash: bytes) -> KnownSet | None:
+        certificate = self._store.anchors.certificate(certificate_hash, self._data_key)
+        if certificate is None or (context := certificate.statement.context).role == "recovery":
+            return None
+        return KnownSet("", context.epoch, context.threshold, frozenset(holders_of(certificate)))
+
+    def _certified(self, anchor: Anchor, proofs: Proofs, shown: ShownGroup) -> Manifest:
+        """Parse a roster, verify it against its certificate, and store the certificate as trusted."""
+        manifest = Manifest.parse(shown.manifest.encode())
+        certificate = proofs.certified(shown.certificate_hash, "source_not_certified")
+        if (certificate.statement.context.manifest_hash, anchor.vault_id) != (
+            manifest.hash(),
+            manifest.vault_id,
+        ):
+            raise Refusal("source_mismatch", "the roster that was shown is not the certified one")
+        self._store.anchors.trust(certificate, anchor.vault_id, self._data_key, group_id=manifest.group_id)
+        return manifest
+
+    def _anchor(self, vault_id: str) -> Anchor:
+        record = self._store.anchors.get(vault_id, self._data_key)
+        if record is None:
+            raise Refusal("no_anchor", f"this node does not know vault {vault_id}")
+        return record.anchor
+
+    def _statement(self, anchor: Anchor) -> PolicyStatement:
+        """Return this node's signed statement of the policy, Main group and share sets that it enforces."""
+        anchors, vault_id = self._store.anchors, anchor.vault_id
+        groups = []
+        for group_id in anchors.groups(vault_id):
+            certificate = anchors.newest_certificate(group_id)
+            if certificate is not None and (context := certificate.statement.context).role != "recovery":
+                retired = anchors.is_retired(vault_id, group_id, context.epoch)
+                groups.append(KnownGroup(group_id, context.epoch, certificate.hash(), retired))
+        return PolicyStatement(
+            vault_id=vault_id,
+            node_id=self._identity.node_id,
+            policy_hash=anchor.policy_hash,
+            main_group_id=anchor.main_group_id,
+            main_since=anchor.main_since,
+            groups=tuple(groups),
+            open_ceremony=any(
+                each.vault_id == vault_id and not self._store.statements.abandoned_by(each.session_id)
+                for each in self._store.sessions.going_on()
+            ),
+        ).signed_by(self._identity.sign)

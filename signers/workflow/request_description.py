@@ -1,0 +1,267 @@
+"""The description of a request for the holder, which this node computes from the intent's own text (R10)."""
+
+import textwrap
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from itertools import count
+
+from mnemonic import Mnemonic
+
+from chains.confusables import scripts
+from chains.decoders.effects import Text
+from mpc.bip445 import tweaked_key
+from mpc.xpub import path_text
+from signers.checks.description_context import parsed
+from signers.coordinator.responses import Documents
+from signers.errors import plain, utc
+from signers.store.pins import Pin
+from wire.address_book import Book
+from wire.intent import Intent
+from wire.introduction import Introduction
+from wire.manifest import Manifest
+from wire.payloads import Reading
+from wire.required_approvals import SOURCE, votes
+from wire.summaries import intent_summary as summaries_intent_summary
+from wire.summaries.changes import JOINS, LEAVES
+from wire.summaries.documents import Context
+from wire.summaries.effects import sentence, summary
+from wire.summaries.intent_summary import Meaning
+from wire.vault_policy import VaultPolicy
+
+# At most this many lines of one message are shown, because a batch may have 64 messages.
+_MAX_LINES = 60
+# Untrusted text is split at this width, so that it fits a terminal of 80 columns together with its label.
+_WIDTH = 64
+# The node's own text is wrapped at this width.
+_COLUMNS = 90
+
+
+def digest_words(digest: bytes) -> str:
+    """Return the first 128 bits of a digest as a fingerprint of 12 words, for holders to compare."""
+    return Mnemonic("english").to_mnemonic(digest[:16])
+
+
+def describe(request: "ShownRequest", replaced: Iterable[Intent] = (), requester: str = "") -> str:
+    """Return a text that describes what the request would do, for the command line and the node's page.
+
+    `replaced` holds the requests that this node has signed for the same nonces or coins. `requester` names
+    the API client whose signed request the node has verified.
+    """
+    intent, intent_summary = request.intent, request.said
+    lines = [
+        *_lines(f"{intent.type}: {intent_summary.sentence}"),
+        *(line for each in request.warnings for line in _lines(f"  {each}")),
+        *(line for each in replaced for line in _replaced(request, each)),
+        *_messages(request),
+        *_whole_key(request),
+        "",
+        *_changes(request),
+        *(line for each in intent_summary.stays for line in _lines(f"  stays: {each}")),
+        *(line for each in intent_summary.cautions for line in _lines(f"  MIND: {each}")),
+        *_lookalikes(intent.description, "what the requester says"),
+        "",
+        *_row("request", intent.request_id),
+        *_row("organisation", intent.organisation_id),
+        *_row("vault", intent.vault_id),
+        *_row("group", f"{intent.target.group_id}, {intent.target.role}, epoch {intent.target.epoch}"),
+        *_row("protocol", f"{intent.protocol or 'none'}, software {intent.min_software} or newer"),
+        *_said("asked by", f"{intent.requester.kind} {intent.requester.id}"),
+        *(_said("verified", requester) if requester and intent.sign else ()),
+        *_said("says", intent.description or "(nothing)"),
+        *_row("valid", f"{utc(intent.not_before)} to {utc(intent.expires)}"),
+        "",
+        *_consent(request),
+        "",
+        "Holders:" if intent.makes_shares else "Holders, as they are:",
+        *request.roster(),
+        "",
+        *_row("digest", intent_summary.digest),
+        *_row("words", digest_words(bytes.fromhex(intent_summary.digest))),
+    ]
+    return "\n".join(lines)
+
+
+@dataclass(frozen=True)
+class ShownRequest:
+    """A parsed request with everything that is needed to describe it to the holder.
+
+    `said` is the summary of what the intent does. `pins` provides the operator's labels for the nodes, and
+    `warnings` comes from the node's own records.
+    """
+
+    intent: Intent
+    manifest: Manifest
+    policy: VaultPolicy
+    said: Meaning
+    book: Book
+    pins: Mapping[str, Pin]
+    own_id: str
+    introduced: tuple[Introduction, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+    @classmethod
+    def of(
+        cls,
+        documents: Documents,
+        pins: Mapping[str, Pin],
+        own_id: str,
+        introduced: Iterable[Introduction] = (),
+        context: Context | None = None,
+    ) -> "ShownRequest":
+        parsed_documents = parsed(documents, context or Context())
+        intent_summary = summaries_intent_summary.meaning(parsed_documents)
+        return cls(
+            parsed_documents.intent,
+            parsed_documents.manifest,
+            parsed_documents.policy,
+            intent_summary,
+            parsed_documents.book,
+            pins,
+            own_id,
+            tuple(introduced),
+        )
+
+    def name(self, node_id: str) -> str:
+        """Return a node id with its label: "this node", the label of its pin, or a warning that it is not
+        pinned.
+        """
+        if node_id == self.own_id:
+            return f"{node_id}  this node"
+        if node_id in self.pins:
+            return f"{node_id}  {plain(self.pins[node_id].label)}"
+        introducers = [each.introducer for each in self.introduced if each.node_id == node_id]
+        names = ", ".join(plain(self.pins[each].label) if each in self.pins else each for each in introducers)
+        return f"{node_id}  NOT PINNED{f', compared by {names}' if introducers else ''}"
+
+    def roster(self) -> list[str]:
+        return [
+            f"  {index}. {self.name(card.node_id)}"
+            + (", run by the service" if card.kind == "service" else "")
+            for index, card in enumerate(self.manifest.holders, start=1)
+        ]
+
+    def names(self, node_ids: Iterable[str]) -> list[str]:
+        return [f"  - {self.name(node_id)}" for node_id in node_ids]
+
+
+def _replaced(request: ShownRequest, other: Intent) -> list[str]:
+    """Return the lines which say that the request conflicts with `other`, which this node has signed."""
+    effects_text = summary((each.effects for each in other.readings), request.book)
+    which = f"request {other.request_id}, which this node has signed"
+    return _lines(f"  REPLACES {which}: {effects_text} Only one of the two can come true.")
+
+
+def _changes(request: ShownRequest) -> list[str]:
+    """Return the lines that list what the request changes: settings, members and quorums."""
+    lines = []
+    for each in request.said.changes:
+        alarm = "WARNING, LESS STANDS IN THE WAY: " if each.alarm else ""
+        lines += _lines(f"  {alarm}{each.what}: {each.before} -> {each.after}")
+    for sign, fate in (("-", LEAVES), ("+", JOINS)):
+        lines += [
+            f"  {sign} {request.name(each.node_id)}" for each in request.said.members if each.fate == fate
+        ]
+    return [
+        *lines,
+        f"  Holders needed beside the service: {request.said.beside_service}",  # R1
+        f"  Operators needed after this, over all groups: {request.said.operators_needed}",  # R29
+    ]
+
+
+def _messages(request: ShownRequest) -> list[str]:
+    """Return the lines that show what a Sign request signs, and with which keys."""
+    batch, keys = request.intent.sign, {key.curve: key for key in request.intent.expected}
+    if batch is None:
+        return []
+    lines = [f"WARNING: {kind.upper()}: NOBODY CAN SEE WHAT IT STANDS FOR (R18)." for kind in batch.opaque]
+    positions = count(1)
+    for decoded in request.intent.readings:
+        for item in decoded.items:
+            public_key = keys[batch.curve].child(item.path, batch.rule)
+            lines.append(f"  {next(positions)}. with key {path_text(item.path)}, {public_key.hex()}")
+            # The tweaks of payloads only lead to the key's own taproot address.
+            if batch.payloads:
+                continue
+            for tweak in item.tweaks:
+                lines.append(f"     tweaked by {tweak.scalar.hex()}{', x-only' * tweak.x_only}")
+            if item.tweaks:
+                # The tweaked key may be another key of the vault.
+                signing_key = tweaked_key(public_key, item.tweaks).Q.encoded
+                lines.append(f"     WARNING: THE KEY THAT SIGNS IS {signing_key.hex()}")
+        lines += _message(decoded, request.book)
+    return lines
+
+
+def _message(decoded: Reading, book: Book) -> list[str]:
+    """Return the lines that show a payload's decoded effects, followed by its text or its bytes."""
+    text = decoded.text
+    effects = [each for each in decoded.effects if not isinstance(each, Text)]
+    effect_lines = [line for each in effects for line in _lines(f"     {sentence(each, book)}", indent=7)]
+    shown = [f"0x{decoded.data.hex()}"] if text is None else text.split("\n")
+    pieces = [piece for line in shown for piece in _pieces(line)]
+    lines = [*effect_lines, *(f"     | {piece}" for piece in pieces[:_MAX_LINES])]
+    if len(pieces) > _MAX_LINES:
+        lines.append(f"     CUT HERE: the message has {len(decoded.data)} bytes, all in the intent's text")
+    return [*lines, *_lookalikes(text or "", "the message")]
+
+
+def _whole_key(request: ShownRequest) -> list[str]:
+    """Return the lines that name the node which imports the private keys or receives their export."""
+    importer, recipient = request.intent.importer, request.intent.export
+    if importer is not None:
+        return ["It comes from:", *request.names([importer.node_id])]
+    if recipient is None:
+        return []
+    return [
+        "THE WHOLE PRIVATE KEY LEAVES THE VAULT, FOR GOOD. It goes to:",
+        *request.names([recipient.node_id]),
+        f"  for its key {recipient.key.hex()}: ask its operator to read that out",
+    ]
+
+
+def _consent(request: ShownRequest) -> list[str]:
+    """Return the lines that say who must approve and who deals."""
+    lines = []
+    for vote in votes(request.intent, request.manifest, request.policy):
+        side = "the source group" if vote.side == SOURCE else "the group"
+        who = "all" if vote.unanimous else f"{vote.needed}"
+        lines += [f"Must approve: {who} of these {len(vote.node_ids)} holders of {side}:"]
+        lines += request.names(vote.node_ids)
+    source = request.intent.source
+    if request.intent.makes_shares and source is not None:
+        lines.append(
+            f"Deal: {source.threshold} of the eligible holders of group {source.group_id} ({source.role},"
+            f" {source.threshold} of {source.participants}, epoch {source.epoch})."
+        )
+    return lines
+
+
+def _lookalikes(text: str, where: str) -> list[str]:
+    """Return a warning if a word mixes alphabets, since its letters may imitate other letters (A13)."""
+    mixed = [ascii(word)[1:-1] for word in plain(text).split() if len(scripts(word)) > 1]
+    return [f"WARNING: LOOK-ALIKE LETTERS in {where}: {', '.join(mixed)}"] if mixed else []
+
+
+def _lines(text: str, indent: int = 4) -> list[str]:
+    """Wrap the node's own text for a terminal. `indent` applies to all lines but the first."""
+    return textwrap.wrap(text, _COLUMNS, subsequent_indent=" " * indent, break_on_hyphens=False)
+
+
+def _pieces(text: str) -> list[str]:
+    """Sanitise untrusted text, and split it into lines that are too short for a terminal to wrap.
+
+    After a wrap by the terminal, the text could pass for this node's own output.
+    """
+    safe = plain(text, len(text))
+    width = _WIDTH if safe.isascii() else _WIDTH // 2  # Other characters may be two columns wide.
+    return [safe[at : at + width] for at in range(0, len(safe), width)] or [""]
+
+
+def _said(name: str, text: str) -> list[str]:
+    """Return a labelled row of untrusted text, continued on further rows if it is long."""
+    first, *more = _pieces(text)
+    return [*_row(name, first), *(line for piece in more for line in _row("", piece))]
+
+
+def _row(name: str, value: str) -> list[str]:
+    return [f"{name:<13}{value}"]

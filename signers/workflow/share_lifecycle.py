@@ -1,0 +1,376 @@
+"""The life cycle of share sets: adoption, abandonment, retirement, erasure and quarantine (R25, R26, R30)."""
+
+from collections.abc import Callable, Iterable
+
+from mpc.certificate import Certificate
+from mpc.dealing import FINISHED as OVER
+from mpc.errors import MPCError
+from mpc.keyshare import KeyShare
+from signers.checks.certificate_chain import Proofs, read_certificates
+from signers.errors import NodeError, SessionAbort
+from signers.store import share_set_rules
+from signers.store.encryption import DataKey
+from signers.store.held_keys import expected_keys
+from signers.store.identity import Identity
+from signers.store.requests import REFUSED, SUCCEEDED
+from signers.store.sessions import ABORTED, FINISHED, GOES_ON, SessionRecord
+from signers.store.shares import Quarantine, ShareRecord, share_place
+from signers.store.store import Store
+from signers.store.waiting_keys import import_name
+from signers.workflow.ceremony_state import Ceremony, VaultCeremonies
+from wire.ceremony_handshake import SetNote
+from wire.intent import Intent
+from wire.share_set_statement import ABANDONED, ERASED, SetStatement
+from wire.vault_policy import VaultPolicy
+
+_INSTRUCTION = (
+    "Ask for a Recovery, a change of members or a Refresh in which this node only receives. If others may"
+    " have the backup, make a new identity and have this node replaced. To lift it by hand: quarantine lift"
+)
+
+
+class ShareMissing(SessionAbort):
+    """The node has signed a final certificate, but has no share of its set."""
+
+
+class Settlement:
+    """The service that adopts, abandons, retires and erases the share sets of one unlocked node."""
+
+    def __init__(
+        self, store: Store, identity: Identity, data_key: DataKey, ceremonies: VaultCeremonies
+    ) -> None:
+        self._store = store
+        self._identity = identity
+        self._data_key = data_key
+        self._ceremonies = ceremonies
+        # These are the hashes of the certificates that this process has handled, and of those that it could
+        # not verify.
+        self._examined: set[bytes] = set()
+        self._unproved: set[bytes] = set()
+
+    # Adoption
+
+    def conclude(self, record: SessionRecord, certificate: Certificate) -> None:
+        """Adopt a final certificate that was received for a session, and finish the session. Raises as
+        `adopt` does.
+        """
+        try:
+            with self._store.database.transaction():
+                self.adopt(record, self._ceremonies.of(record), certificate)
+                self._store.sessions.finish(record.session_id, OVER)
+        except ShareMissing:
+            self._quarantine_restored(record.vault_id, certificate)
+            raise
+        self._ceremonies.forget(record.session_id)
+
+    def adopt(self, record: SessionRecord, ceremony: Ceremony, certificate: Certificate) -> None:
+        """Verify a session's final certificate and make its share set usable, in the caller's transaction
+        (R25, R26).
+
+        Raises InvalidCertificate, or SessionAbort if the certificate belongs to another session or comes too
+        late.
+        """
+        certificate.verify()
+        if certificate.statement.context != ceremony.context:
+            raise SessionAbort("foreign_certificate", "the certificate is of another session")
+        if ceremony.receives:
+            self._adopt_share(record, ceremony, certificate)
+        self._close_others(record, ceremony)
+        self._succeeded(ceremony.intent, certificate)
+
+    def _adopt_share(self, record: SessionRecord, ceremony: Ceremony, certificate: Certificate) -> None:
+        """Check that the certificate matches the share that this node prepared, and mark it as final."""
+        held = self._store.shares.of_session(record.session_id)
+        if held is None:
+            # The certificate carries this node's own `activated` signature, so the share was here once (N07).
+            raise ShareMissing(
+                "certificate_without_share", "there is a certificate, but this node has no share of the set"
+            )
+        share = KeyShare.parse(self._data_key.open(share_place(held, self._identity.node_id), held.sealed))
+        if certificate.statement != share.statement:
+            raise SessionAbort(
+                "foreign_certificate", "the certificate is not for the share that this node prepared"
+            )
+        group = self._store.shares.of_group(held.group_id)
+        if not share_set_rules.may_adopt(group, held.session_id):
+            raise SessionAbort("set_superseded", "this node has gone on to another set of the group")
+        for other in share_set_rules.to_abandon(group, held.group_id, held.epoch):
+            if other.session_id != held.session_id:
+                self.abandon(other.session_id)
+        self._store.shares.set_final(held.session_id, certificate.encode())
+        self._store.shares.outgrow_quarantine(held.vault_id, held.role, held.epoch)
+
+    def _close_others(self, record: SessionRecord, ceremony: Ceremony) -> None:
+        """Close the other sessions whose share sets can no longer become final after this session's
+        certificate.
+        """
+        group_id, epoch = ceremony.intent.target.group_id, ceremony.context.epoch
+        for other in self._store.sessions.listed():
+            if other.session_id == record.session_id or other.state == FINISHED:
+                continue
+            other_ceremony = self._ceremonies.of(other)
+            if other_ceremony.intent.target.group_id == group_id and other_ceremony.context.epoch <= epoch:
+                self._store.sessions.close(other.session_id, "superseded", "another set is final")
+
+    def _succeeded(self, intent: Intent, certificate: Certificate) -> None:
+        """Record the effects of a verified final certificate on the anchor and history, and retire obsolete
+        shares.
+        """
+        digest = certificate.statement.context.digest.hex()
+        now = self._store.now()
+        self._store.anchors.adopted(intent, certificate, self._data_key, now)
+        self._store.requests.set_result(digest, SUCCEEDED)
+        self._store.history.certified(digest, certificate.encode())
+        # The private keys that this node imported are now shared, so they are erased.
+        if intent.importer and self._store.private_keys.erase(import_name(intent.vault_id, intent.expected)):
+            self._store.scrub_later()
+        request = self._store.requests.get(digest)
+        if request is None:
+            return
+        policy = VaultPolicy.parse(request.policy.encode())
+        context = certificate.statement.context
+        obsolete = share_set_rules.to_erase(
+            self._store.shares.of_vault(intent.vault_id),
+            intent.target.group_id,
+            context.epoch,
+            context.session_id().hex(),
+            intent.retires,
+        )
+        self._store.shares.retire(obsolete, now + policy.erase_grace)
+
+    # Abandonment
+
+    def abandon(self, session_id: str) -> None:
+        """Abandon a share set that is not activated yet, in the caller's transaction.
+
+        The node signs a statement of this, so that the others need not wait for the set (R26).
+        """
+        record = self._store.sessions.get(session_id)
+        if record is None:
+            return
+        ceremony = self._ceremonies.of(record)
+        self._store.shares.set_abandoned(session_id)
+        self._store.sessions.leave(session_id, ABORTED, "abandoned", "this node gave the set up")
+        # The `prepared` message may still be undelivered, and nobody needs it any more.
+        self._store.sessions.withdraw(session_id)
+        intent = ceremony.intent
+        self._sign(ABANDONED, intent.vault_id, intent.target.group_id, ceremony.context.epoch, session_id)
+        self._ceremonies.forget(session_id)
+
+    def _sign(self, state: str, vault_id: str, group_id: str, epoch: int, session_id: str) -> None:
+        """Sign a statement that a share set was abandoned or erased, and queue it for the coordinator."""
+        statement = SetStatement(
+            state=state,
+            vault_id=vault_id,
+            group_id=group_id,
+            epoch=epoch,
+            session_id=bytes.fromhex(session_id),
+            node_id=self._identity.node_id,
+            time=self._store.now(),
+        ).signed_by(self._identity.sign)
+        self._store.statements.add(statement, own=True)
+
+    # Erasure
+
+    def retire_group(self, intent: Intent, policy: VaultPolicy) -> list[str]:
+        """Stop using the group that a verified Erase names, and schedule its shares for erasure.
+
+        Part of the caller's transaction. Return the session ids of the share sets that this call retired.
+        """
+        group_id, erase_at = intent.target.group_id, self._store.now() + policy.erase_grace
+        self._store.anchors.retire_group(intent.vault_id, group_id)
+        for session in self._store.sessions.listed():
+            if self._ceremonies.of(session).intent.target.group_id == group_id:
+                self._store.sessions.close(session.session_id, "group_erased", "the group is being erased")
+        held = [
+            each
+            for each in self._store.shares.of_group(group_id)
+            if each.vault_id == intent.vault_id and not each.erase_at
+        ]
+        self._store.shares.retire(held, erase_at)
+        return [each.session_id for each in held]
+
+    def erase_due(self, forget: Callable[[str], None]) -> bool:
+        """Erase the shares whose grace period has ended, and sign a statement for each (R26, R28).
+
+        `forget` is first called with the id of the session that created the share, so that decrypted copies
+        are dropped. Return whether anything was erased.
+        """
+        due = self._store.shares.due(self._store.now())
+        for record in due:
+            forget(record.session_id)
+            self._ceremonies.forget(record.session_id)
+            # With one transaction, a crash leaves either the share and no statement, or the statement and no
+            # share.
+            with self._store.database.transaction():
+                self._store.shares.erase(record.session_id)
+                self._sign(ERASED, record.vault_id, record.group_id, record.epoch, record.session_id)
+                self._store.scrub_later()
+                self._store.log(
+                    "share_erased", f"group {record.group_id} epoch {record.epoch}: retired, erased"
+                )
+        self._store.scrub()
+        return bool(due)
+
+    # Certificates that the coordinator sends
+
+    def known_certificates(self, offered: Iterable[bytes]) -> bool:
+        """Handle the final certificates of groups in which this node is or was a member (R26, R30).
+
+        A certificate is trusted if it is for a set that this node has prepared, or if its chain leads to the
+        trust anchor. Return whether anything changed.
+        """
+        certificates = read_certificates(offered)
+        proofs: dict[str, Proofs] = {}
+        changed = False
+        for certificate in certificates:
+            if certificate.hash() in self._examined:
+                continue
+            try:
+                changed = self._examine(certificate, certificates, proofs) or changed
+                self._examined.add(certificate.hash())
+            except (MPCError, NodeError) as error:
+                if certificate.hash() not in self._unproved:
+                    self._store.log(
+                        "bad_certificate", f"a certificate that proves nothing was shown: {error}"
+                    )
+                self._unproved.add(certificate.hash())
+        return changed
+
+    def _examine(
+        self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, Proofs]
+    ) -> bool:
+        """Adopt a certificate, or detect from it that this node was restored from an old copy or was left
+        out.
+
+        Return whether anything changed.
+        """
+        session_id = certificate.statement.context.session_id().hex()
+        record = self._store.sessions.get(session_id)
+        if record is not None and record.state in GOES_ON:
+            self.conclude(record, certificate)
+            return True
+        vault_id = self._prove(certificate, offered, proofs)
+        if vault_id is None or self._holds(session_id):
+            return False
+        context = certificate.statement.context
+        receivers = {each.node_id for each in context.participants[: context.receivers]}
+        if self._identity.node_id in receivers:
+            return self._quarantine_restored(vault_id, certificate)
+        return self._left_out(vault_id, certificate)
+
+    def _prove(
+        self, certificate: Certificate, offered: list[Certificate], proofs: dict[str, Proofs]
+    ) -> str | None:
+        """Verify a certificate back to the trust anchor with the same root keys, and return that vault's id.
+
+        Return None if no anchor has these keys. `proofs` caches one verifier for each vault id.
+        """
+        for known in self._store.anchors.all():
+            record = self._store.anchors.get(known.anchor.vault_id, self._data_key)
+            if record is not None and record.anchor.root_keys == expected_keys(certificate.statement):
+                vault_id = record.anchor.vault_id
+                if vault_id not in proofs:
+                    proofs[vault_id] = Proofs(self._store.anchors, self._data_key, record.anchor, offered)
+                with self._store.database.transaction():
+                    proofs[vault_id].certified(certificate.hash(), "unproved_certificate")
+                return vault_id
+        return None
+
+    def _holds(self, session_id: str) -> bool:
+        """Return whether this node has, or had, a share of the session's set.
+
+        An abandoned set does not count, because as far as the node remembers it never activated that set.
+        """
+        held = self._store.shares.of_session(session_id)
+        return held is not None and held.state != share_set_rules.ABANDONED
+
+    def _left_out(self, vault_id: str, certificate: Certificate) -> bool:
+        """Handle a later set that was created without this node (N24), and retire here what its intent
+        retires.
+        """
+        context = certificate.statement.context
+        own_sets = [each for each in self._store.shares.active() if each.vault_id == vault_id]
+        older = [each for each in own_sets if each.role == context.role and each.epoch < context.epoch]
+        intent = self._accepted_intent(certificate)
+        with self._store.database.transaction():
+            if intent is not None:
+                self._succeeded(intent, certificate)
+            if older:
+                self._store.log(
+                    "left_out",
+                    f"vault {vault_id}: a {context.role} set of epoch {context.epoch} was made without"
+                    f" this node, which has epoch {older[-1].epoch}: to hold a share again it needs a"
+                    " Recovery or a change of members that names it",
+                )
+        return bool(older) or intent is not None
+
+    def _accepted_intent(self, certificate: Certificate) -> Intent | None:
+        """Return the intent of a set that was created without this node, if this node's own checks passed it.
+
+        A refused request erases nothing here, because t holders of any group could have run it (R26).
+        """
+        context = certificate.statement.context
+        request = self._store.requests.get(context.digest.hex())
+        if request is None or request.verdict == REFUSED:
+            return None
+        intent = Intent.parse(request.intent.encode())
+        target = intent.target
+        certified = (context.role, context.epoch, context.threshold, context.receivers, context.manifest_hash)
+        named = (target.role, target.epoch, target.threshold, target.participants, target.manifest_hash)
+        source = intent.source.certificate_hash if intent.source else b""
+        return intent if (certified, context.previous_certificate_hash) == (named, source) else None
+
+    # Rollback detection
+
+    def _quarantine_restored(self, vault_id: str, certificate: Certificate) -> bool:
+        """Quarantine this node, which signed for a set but lacks its share: its store was rolled back (N07,
+        N08).
+        """
+        context = certificate.statement.context
+        return self._quarantine(
+            vault_id,
+            context.role,
+            context.epoch,
+            "rolled_back",
+            f"this node took part in the {context.role} set of epoch {context.epoch} and has no share of it:"
+            " its store was restored from an older copy",
+        )
+
+    def behind_peer(self, intent: Intent, note: SetNote, index: int) -> None:
+        """Quarantine this node if a peer has signed that it holds a later set of a group than this node does
+        (R30).
+        """
+        newest = share_set_rules.newest(self._store.shares.of_group(note.group_id), note.group_id)
+        source = intent.source
+        role = source.role if source and source.group_id == note.group_id else intent.target.role
+        if newest is not None and newest.epoch < note.epoch:
+            self._quarantine(
+                intent.vault_id,
+                role,
+                # This rests on the claim of one peer, which may lie, so any newer set that this node receives
+                # ends the quarantine. If the peer is right, no such set can be older than the missing one.
+                newest.epoch,
+                "behind_peers",
+                f"participant {index} of request {intent.request_id} holds epoch {note.epoch} of group"
+                f" {note.group_id}, this node epoch {newest.epoch}",
+            )
+
+    def _quarantine(self, vault_id: str, role: str, epoch: int, code: str, reason: str) -> bool:
+        """Store and log a quarantine, and return whether it is new."""
+        message = f"{reason}. {_INSTRUCTION} {vault_id}"
+        record = Quarantine(vault_id, role, epoch, code, message, self._store.now())
+        is_new = self._store.shares.set_quarantine(record)
+        if is_new:
+            self._store.log(code, f"vault {vault_id}: {message}")
+        return is_new
+
+
+def usable_share(store: Store, group_id: str, certificate_hash: bytes) -> ShareRecord | None:
+    """Return this node's share of the set with this certificate hash, or None if it has none or has erased
+    it.
+    """
+    for record in store.shares.final_of(group_id):
+        if Certificate.parse(record.certificate).hash() == certificate_hash:
+            return record
+    return None

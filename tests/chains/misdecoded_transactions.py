@@ -1,0 +1,89 @@
+"""Transactions that release 0.2.0 decoded wrongly, for tests of decoders, spending tiers and the verifier."""
+
+import json
+from dataclasses import replace
+
+from chains.decoders.solana import Message
+from chains.decoders.solana_message import Instruction
+from mpc.base58 import b58decode
+from tests.chains.evm_builders import call, transaction
+from tests.chains.psbt_builders import PAYEE, Coin, payment
+from tests.chains.test_effects import SAFE, TO, execute, packed
+from tests.chains.test_solana import NEWEST, TRANSFER
+from tests.wire.builders import EXPECTED
+from wire.address_book import Book, Token
+from wire.payloads import completed
+from wire.sign_batch import Batch, BatchItem, Payload
+from wire.vault_policy import Spending
+
+BTC = 10**8
+MULTI_SEND_150 = 0xA83C336B20401AF773B6219BA5027174338D1836
+SENDER, RECIPIENT = (
+    "cosmos150rtrmj2f8vl9tem8qpfw36ylw5jg9j2nr2fee",
+    "cosmos1rnl0x4c644dlzct5a8fej29drft3va5n37fvru",
+)
+# Three approvals above 10 of any coin.
+TIERS = {
+    "book": Book((), (Token("cosmoshub-4 (Cosmos)", "uatom", "ATOM", 6),)),
+    "spending": (Spending(dict.fromkeys(("ATOM", "BTC", "ETH", "SOL"), 10 * 10**36), 3),),
+}
+
+
+def with_budget(*instructions: tuple[bytes, bytes], transfer: bytes = TRANSFER) -> bytes:
+    """Return a transfer of 1.5 SOL after compute budget instructions, each given as accounts and data."""
+    plain = Message.parse(transfer)
+    budget = (Instruction(3, accounts, data) for accounts, data in instructions)
+    accounts = (*plain.accounts, b58decode("ComputeBudget111111111111111111111111111111"))
+    changes = {"read_only": b"\0\2", "accounts": accounts, "instructions": (*budget, *plain.instructions)}
+    return replace(plain, **changes).encode()
+
+
+def amino(amount: str = "900000000000", **changes: object) -> bytes:
+    """Return a payment in SIGN_MODE_LEGACY_AMINO_JSON. `changes` override members of the document."""
+    sent = {"amount": [{"amount": amount, "denom": "uatom"}], "from_address": SENDER, "to_address": RECIPIENT}
+    document = {
+        "account_number": "12",
+        "chain_id": "cosmoshub-4",
+        "fee": {"amount": [{"amount": "5000", "denom": "uatom"}], "gas": "200000"},
+        "memo": "",
+        "msgs": [{"type": "cosmos-sdk/MsgSend", "value": sent}],
+        "sequence": "3",
+    }
+    return json.dumps(document | changes, separators=(",", ":"), sort_keys=True).encode()
+
+
+def signing(message: bytes, scheme: str = "ecdsa", hash: str = "keccak256") -> Batch:
+    return Batch(scheme, hash, (BatchItem(message, (0, 1)),))
+
+
+def bitcoins(coins: list[Coin], change: Coin) -> Batch:
+    """Return a payment of 1 BTC."""
+    root = EXPECTED[0].extended()
+    psbt = payment(root, coins, [(BTC, PAYEE), change])
+    return completed(Batch("ecdsa", "", (), (Payload("psbt", psbt.serialize()),)), root)
+
+
+def batch_of(*steps: bytes, library: int = MULTI_SEND_150) -> bytes:
+    """Return the call data that makes a Safe run these packed calls."""
+    return execute(library, call("multiSend(bytes)", b"".join(steps)), operation=1)
+
+
+# 1,400 SOL at the highest unit limit.
+PRICE = b"\3" + (10**12).to_bytes(8, "little")
+_NO_ITEMS = call("safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)", TO, TO, [], [], b"")
+# Release 0.2.0 put these below the tier, and they are above it.
+UNDERSTATED = {
+    "priority fee": signing(with_budget((b"", PRICE + b"\0")), "ed25519", "none"),
+    "price in version 1": signing(with_budget((b"", PRICE), transfer=NEWEST), "ed25519", "none"),
+    "budget instruction": signing(with_budget((b"", b"\x09")), "ed25519", "none"),
+    "amino": signing(amino(), hash="sha256"),
+    "dust": bitcoins([Coin(50 * BTC), Coin(600, path="m/84/0/7/0/0")], Coin(49 * BTC, path="m/84/0/7/1/0")),
+    "far index": bitcoins([Coin(50 * BTC)], Coin(49 * BTC, place="1/999999")),
+    "no items": signing(transaction(SAFE, _NO_ITEMS)),
+    "empty batch": signing(transaction(SAFE, batch_of(library=0x9641D764FC13C8B624C04430C7356C1C7C8102E2))),
+}
+# Release 0.2.0 put these above the tier, and they are below it.
+OVERSTATED = {
+    "Core's change": bitcoins([Coin(50 * BTC)], Coin(49 * BTC, "p2sh-p2wpkh", "1/0")),
+    "Safe 1.5.0": signing(transaction(SAFE, batch_of(packed(0, TO, 10**18, b"")))),
+}

@@ -1,0 +1,102 @@
+"""Tests of decoding Cosmos SDK payments, with the vectors of cosmjs (packages/proto-signing) (R34)."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from chains.decoders.cosmos import Transaction
+from chains.decoders.effects import Pay, Unreadable
+from chains.decoders.protobuf import sized
+from chains.decoders.registry import effects
+from chains.decoders.signed_output import finished
+from mpc.signing import Signature
+from wire.address_book import Book, Payee
+from wire.fields import WireError
+from wire.summaries.effects import sentence
+
+BODY = bytes.fromhex(
+    "0a90010a1c2f636f736d6f732e62616e6b2e763162657461312e4d736753656e6412700a2d636f736d6f7331706b707472653766"
+    "646b6c366766727a6c65736a6a766878686c63337234676d6d6b38727336122d636f736d6f733171797071787071397163727373"
+    "7a673270767871367273307a716733797963356c7a763778751a100a0575636f736d120731323334353637"
+)
+AUTHORIZATION = bytes.fromhex(
+    "0a500a460a1f2f636f736d6f732e63727970746f2e736563703235366b312e5075624b657912230a21034f04181eeba35391b858"
+    "633a765c4a0c189697b40d216354d50890d350c7029012040a020801180012170a0d0a0575636f736d12043230303010c09a0c1a"
+    "002200"
+)
+SIGNATURE = (
+    "d1bb55b0f3e5f9c260a20c8ccf2cb44f19bafccba84c7fb6e2b77fac401b15c9"
+    "228c33236a701dd7a7c4a481aa5dedb902c982fe565504c4f4e7f39ccfcd73d6"
+)
+PAYER, PAYEE = (
+    "cosmos1pkptre7fdkl6gfrzlesjjvhxhlc3r4gmmk8rs6",
+    "cosmos1qypqxpq9qcrsszg2pvxq6rs0zqg3yyc5lzv7xu",
+)
+
+
+def document(body: bytes, chain: bytes = b"simd-testing") -> bytes:
+    return sized(1, body) + sized(2, AUTHORIZATION) + sized(3, chain) + b"\x20\1"
+
+
+# cosmjs writes empty fields too.
+PAYMENT = document(BODY + b"\x12\0\x18\0")
+WITH_A_NOTE = document(BODY + sized(2, b"Account 17"))
+
+
+def said(message: bytes) -> list[str]:
+    return [sentence(each) for each in effects("ecdsa", "sha256", message)]
+
+
+def test_r35_a_vault_has_names_for_its_payees_and_coins_there() -> None:
+    chain = "simd-testing (Cosmos)"
+    (paid, *_) = effects("ecdsa", "sha256", PAYMENT)
+    assert isinstance(paid, Pay)
+    entry = {"name": "payroll", "chain": chain, "address": paid.to}
+    coin = {"chain": chain, "contract": "ucosm", "symbol": "COSM", "decimals": 6}
+    book = Book.from_json({"payees": [entry], "tokens": [coin]})
+    assert sentence(paid, book) == f"Pay 1.234567 COSM to payroll ({paid.to}) on {chain} from {paid.payer}."
+    # Fees are paid in it, too.
+    assert book.coins(["COSM", "USDC"]) == {"COSM"}
+    with pytest.raises(WireError, match="address: is no address of"):
+        Payee.from_json(entry | {"address": paid.to[:-1] + "q"})
+
+
+def test_a_payment_with_its_fee_and_note() -> None:
+    where = "on simd-testing (Cosmos)"
+    paid = f"Pay 1,234,567 base units of token ucosm to {PAYEE} {where} from {PAYER}."
+    fee = f"Fee at most 2,000 base units of token ucosm from {PAYER}."
+    assert said(PAYMENT) == [paid, fee]
+    assert said(WITH_A_NOTE) == [paid, "Sign a text.", fee]
+
+
+def test_it_is_sent_as_others_send_it() -> None:
+    made = Signature(bytes.fromhex(SIGNATURE), b"")
+    body = BODY + b"\x12\0\x18\0"
+    sent = f"0a9701{body.hex()}126b{AUTHORIZATION.hex()}1a40{SIGNATURE}"
+    assert finished("ecdsa", "sha256", PAYMENT, made) == {"transaction": sent}
+
+
+@pytest.mark.parametrize(
+    "spoilt",
+    [
+        document(BODY, b"simd to payroll"),  # words of others among ours
+        document(BODY.replace(b"ucosm", b"u osm")),
+        document(BODY.replace(b"MsgSend", b"MsgBurn")),
+        document(BODY.replace(b"1234567", b"0234567")),
+        document(BODY + sized(2, "\u202e".encode())),
+        document(BODY + b"\x18\0\x18\0"),  # one field twice
+        document(BODY + sized(5, b"more")),
+        PAYMENT + b"\x20\1",
+    ],
+)
+def test_what_does_more_or_hides_something_is_not_read(spoilt: bytes) -> None:
+    with pytest.raises(Unreadable):
+        Transaction.parse(spoilt)
+
+
+@given(st.data())
+def test_no_bytes_break_the_reader(data: st.DataObject) -> None:
+    at = data.draw(st.integers(0, len(PAYMENT)))
+    assert said(
+        PAYMENT[:at] + data.draw(st.binary(max_size=4)) + PAYMENT[at + data.draw(st.integers(0, 4)) :]
+    )

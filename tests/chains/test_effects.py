@@ -1,0 +1,376 @@
+"""Tests of decoding the effects of a signature from the bytes that are signed (R34)."""
+
+import gzip
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+from coincurve import PrivateKey, PublicKey
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from chains.decoders import rlp, solidity_abi
+from chains.decoders.effects import Text, Unknown, Unreadable
+from chains.decoders.ethereum import Transaction
+from chains.decoders.registry import effects
+from mpc.message_hash import hash_message
+from mpc.signing import Signature
+from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, USDC, USDC_TEXT, call, tokens, transaction
+from wire.address_book import EMPTY
+from wire.summaries.effects import sentence, summary
+
+# Of ethers.js, testcases/transactions.json.gz; they are no part of the project.
+VECTORS = Path(__file__).parents[3] / "shared" / "vectors" / "evm" / "transactions.json.gz"
+FEE = "Fee at most 0.004 ETH."
+TO, OTHER = int.from_bytes(PAYEE), int.from_bytes(b"\x11" * 20)
+OTHER_TEXT = "0x" + "11" * 20
+SAFE = b"\x22" * 20
+SAFE_TEXT = "0x" + "22" * 20
+MULTI_SEND = int("9641d764fc13c8B624c04430C7356C1C7C8102e2", 16)
+EXECUTE = "execTransaction(address,uint256,bytes,uint8,uint256,uint256,uint256,address,address,bytes)"
+
+AUTHORIZED = (
+    "d4e4e8971f0eba2757613f209f28ee58e7f0d5f68defd29f3fdebc84d1e4428c",
+    "64d25e5d171feaeca11d9705051420f60d49a7d5812cdb596d6a44a533f61a69",
+)
+
+
+def said(message: bytes, scheme: str = "ecdsa", hash: str = "keccak256") -> list[str]:
+    return [sentence(each, EMPTY) for each in effects(scheme, hash, message)]
+
+
+def execute(to: int, data: bytes = b"", operation: int = 0, value: int = 0, gas_price: int = 0) -> bytes:
+    return call(EXECUTE, to, value, data, operation, 0, 0, gas_price, 0, 0, b"s" * 65)
+
+
+def packed(operation: int, to: int, value: int, data: bytes) -> bytes:
+    """One transaction of a MultiSend."""
+    return bytes([operation]) + to.to_bytes(20) + value.to_bytes(32) + len(data).to_bytes(32) + data
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not VECTORS.exists(), reason="the vectors are not there")
+def test_every_transaction_of_ethers_is_read_as_it_was_made_and_signed() -> None:
+    forms = {"Legacy": 0, "Eip155": 0, "Berlin": 1, "London": 2, "Cancun": 3}
+    number = 0
+    for case in json.loads(gzip.decompress(VECTORS.read_bytes())):
+        key = PrivateKey(bytes.fromhex(case["privateKey"][2:])).public_key
+        for form, type in forms.items():
+            if not case[f"unsigned{form}"]:
+                continue
+            message = bytes.fromhex(case[f"unsigned{form}"][2:])
+            parsed = Transaction.parse(message)
+            assert (parsed.type, parsed.encode()) == (type, message)
+            assert _fields(parsed) == _made(case["transaction"], form), case["name"]
+            signature = case[f"signature{form}"]
+            r, s, v = (int(signature[name], 16) for name in "rsv")
+            # EIP-155 and, before it, the yellow paper: parity is in v's last bit, turned around.
+            parity = v if type else (v + 1) % 2
+            recoverable = r.to_bytes(32) + s.to_bytes(32) + bytes([parity])
+            digest = hash_message("keccak256", parsed.encode())
+            assert PublicKey.from_signature_and_message(recoverable, digest, hasher=None) == key
+            signed = parsed.signed(Signature(recoverable[:64], b"", parity))
+            assert signed.hex() == case[f"signed{form}"][2:]
+            number += 1
+    assert number == 2120
+
+
+def _fields(parsed: Transaction) -> dict[str, Any]:
+    return {
+        "chain": parsed.chain_id,
+        "nonce": parsed.nonce,
+        "gas": parsed.gas,
+        "price": parsed.gas_price,
+        "to": parsed.to.hex(),
+        "value": parsed.value,
+        "data": parsed.data.hex(),
+        "blobs": [each.hex() for each in parsed.blobs],
+    }
+
+
+def _made(case: dict[str, Any], form: str) -> dict[str, Any]:
+    def number(name: str) -> int:
+        return int(str(case.get(name) or 0), 0)
+
+    return {
+        "chain": None if form == "Legacy" else number("chainId"),
+        "nonce": number("nonce"),
+        "gas": number("gasLimit"),
+        "price": number("maxFeePerGas" if form in ("London", "Cancun") else "gasPrice"),
+        "to": (case.get("to") or "0x")[2:].lower(),
+        "value": number("value"),
+        "data": (case.get("data") or "0x")[2:].lower(),
+        "blobs": [each[2:] for each in case.get("blobVersionedHashes", ())] if form == "Cancun" else [],
+    }
+
+
+@pytest.mark.parametrize(
+    ("signature", "arguments", "words"),
+    [
+        (
+            "transfer(address,uint256)",
+            (TO, 12_500_000_000),
+            f"Pay 12,500,000,000 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Ethereum.",
+        ),
+        (
+            "transferFrom(address,address,uint256)",
+            (OTHER, TO, 1000),
+            f"Pay 1,000 base units of token {USDC_TEXT} (or item 1000, if that is a collection)"
+            f" to {PAYEE_TEXT} on Ethereum from {OTHER_TEXT}.",
+        ),
+        (
+            "approve(address,uint256)",
+            (TO, 2**256 - 1),
+            f"Let {PAYEE_TEXT} take any amount of token {USDC_TEXT} on Ethereum, at any time.",
+        ),
+        (
+            "increaseAllowance(address,uint256)",
+            (TO, 5),
+            f"Let {PAYEE_TEXT} take another 5 base units of token {USDC_TEXT} on Ethereum, at any time.",
+        ),
+        (
+            "setApprovalForAll(address,bool)",
+            (TO, 1),
+            f"Let {PAYEE_TEXT} take everything of {USDC_TEXT} on Ethereum, at any time.",
+        ),
+        (
+            "safeTransferFrom(address,address,uint256)",
+            (OTHER, TO, 17),
+            f"Pay 1 of item 17 of {USDC_TEXT} to {PAYEE_TEXT} on Ethereum from {OTHER_TEXT}.",
+        ),
+        (
+            "safeTransferFrom(address,address,uint256,uint256,bytes)",
+            (OTHER, TO, 17, 4, b""),
+            f"Pay 4 of item 17 of {USDC_TEXT} to {PAYEE_TEXT} on Ethereum from {OTHER_TEXT}.",
+        ),
+    ],
+)
+def test_calls_of_tokens_and_collections(
+    signature: str, arguments: tuple[int | bytes, ...], words: str
+) -> None:
+    data = call(signature, *arguments)
+    assert said(transaction(USDC, data)) == [words, FEE]
+    # One byte more, and it is not what the standard says.
+    assert said(transaction(USDC, data + b"\0"))[0].startswith(f"Call {USDC_TEXT} on Ethereum (0x")
+
+
+def test_items_of_a_collection_are_paid_one_by_one_with_what_comes_along() -> None:
+    batch = "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)"
+    first, second, data, _ = said(transaction(USDC, call(batch, OTHER, TO, [7, 8], [1, 2], b"sell")))
+    assert ("1 of item 7" in first, "2 of item 8" in second) == (True, True)
+    assert data == f"Do what nobody here can tell: 4 bytes that {PAYEE_TEXT} gets with it."
+    assert "nobody here can tell" in said(transaction(USDC, call(batch, OTHER, TO, [7, 8], [1], b"")))[0]
+
+
+def test_coins_are_exact_and_have_the_names_that_people_know() -> None:
+    assert said(transaction(PAYEE, value=1_500_000_000_000_000_001)) == [
+        f"Pay 1.500000000000000001 ETH to {PAYEE_TEXT} on Ethereum.",
+        FEE,
+    ]
+    assert said(transaction(PAYEE, value=10**21, chain=137)) == [
+        f"Pay 1,000 POL to {PAYEE_TEXT} on Polygon.",
+        "Fee at most 0.004 POL.",
+    ]
+    # Test networks are not in the list.
+    assert said(transaction(PAYEE, value=10**21, chain=11155111)) == [
+        f"Pay 1,000 coins to {PAYEE_TEXT} on chain 11155111.",
+        "Fee at most 0.004 coins.",
+    ]
+
+
+def test_value_and_data_are_both_said() -> None:
+    paid, called, _ = said(transaction(PAYEE, b"\x12\x34\x56\x78more", value=10**18))
+    assert paid == f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum."
+    assert called == f"Call {PAYEE_TEXT} on Ethereum (0x12345678): what that does nobody here can tell."
+
+
+def test_a_legacy_transaction_without_a_chain_is_not_taken_for_harmless() -> None:
+    fields = [*map(rlp.integer, (7, 40 * 10**9, 21000)), PAYEE, rlp.integer(10**18), b""]
+    assert "it names no chain" in said(rlp.encode(fields))[0]
+    assert said(rlp.encode([*fields, b"\1", b"", b""]))[0] == f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum."
+    # Already signed: nobody has to sign that again.
+    assert isinstance(effects("ecdsa", "keccak256", rlp.encode([*fields, b"\1", b"r", b"s"]))[0], Unknown)
+
+
+def test_an_authorization_and_a_new_contract_are_said_to_be_unknown() -> None:
+    numbers = [*map(rlp.integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
+    signature = map(bytes.fromhex, AUTHORIZED)
+    handed = [b"\1", SAFE, b"\3", b"", *signature]
+    message = b"\x04" + rlp.encode([*numbers, PAYEE, rlp.integer(10**18), b"", [], [handed]])
+    # By eth-account 0.14.
+    assert hash_message("keccak256", message).hex().startswith("d2d2f274a59d26f8c8e1624566c433f8eb48eef0a37a")
+    assert f"an account on Ethereum is handed to the contract {SAFE_TEXT}" in said(message)[1]
+    assert "a new contract on Ethereum, which has 4 bytes of code" in said(transaction(b"", b"code"))[0]
+
+
+def test_blobs_are_unknown_and_their_gas_is_in_the_fee() -> None:
+    numbers = [*map(rlp.integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
+    blobs = [rlp.integer(10**9), [b"\1" * 32, b"\2" * 32]]
+    unknown, paid, fee = said(b"\x03" + rlp.encode([*numbers, PAYEE, b"", b"", [], *blobs]))
+    assert "2 blobs of data" in paid + unknown
+    assert fee == "Fee at most 0.004262144 ETH."
+
+
+@pytest.mark.parametrize(
+    "spoilt",
+    [
+        (32).to_bytes(32) + (1).to_bytes(32) + b"a" + bytes(30) + b"!",  # hidden behind the argument
+        (64).to_bytes(32) + (32).to_bytes(32) + bytes(32),  # a contract reads another one
+        (32).to_bytes(32) + (2**200).to_bytes(32) + b"a" + bytes(31),
+    ],
+)
+def test_arguments_hide_nothing(spoilt: bytes) -> None:
+    assert solidity_abi.arguments(["bytes"], call("", b"a")[4:]) == [b"a"]
+    with pytest.raises(Unreadable):
+        solidity_abi.arguments(["bytes"], spoilt)
+
+
+# Safe
+
+
+def test_a_safes_payment_is_its_own() -> None:
+    inner = call("transfer(address,uint256)", TO, 5)
+    assert said(transaction(SAFE, execute(int.from_bytes(USDC), inner))) == [
+        f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Ethereum from {SAFE_TEXT}.",
+        FEE,
+    ]
+    refund = said(transaction(SAFE, execute(TO, value=1, gas_price=1)))[1]
+    assert f"Safe {SAFE_TEXT} pays whoever sends it for gas" in refund
+
+
+def test_a_delegatecall_is_named_and_its_harmless_looks_are_not() -> None:
+    """The theft of February 2025: data that reads like a transfer, for code that takes the account."""
+    inner = call("transfer(address,uint256)", TO, 0)
+    alarm = f"DELEGATECALL: code of {OTHER_TEXT} may take Safe {SAFE_TEXT} and all that it has."
+    message = transaction(SAFE, execute(OTHER, inner, operation=1))
+    assert said(message) == [f"Do what nobody here can tell: {alarm}", FEE]
+
+
+def test_safes_own_code_for_many_is_taken_apart() -> None:
+    many = packed(0, TO, 10**18, b"") + packed(1, OTHER, 0, b"x")
+    data = call("multiSend(bytes)", many)
+    paid, alarm, fee = said(transaction(SAFE, execute(MULTI_SEND, data, operation=1)))
+    assert paid == f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum from {SAFE_TEXT}."
+    assert f"DELEGATECALL: code of {OTHER_TEXT}" in alarm
+    assert fee == FEE
+    for spoilt in (call("multiSend(bytes)", many[:-1]), data + b"\0"):
+        assert "DELEGATECALL" in said(transaction(SAFE, execute(MULTI_SEND, spoilt, operation=1)))[0]
+    assert "DELEGATECALL" in said(transaction(SAFE, execute(OTHER, data, operation=1)))[0]
+
+
+def test_safes_within_safes_end_somewhere() -> None:
+    data = b""
+    for _ in range(200):
+        data = execute(int.from_bytes(SAFE), data)
+    assert "within too many others" in said(transaction(SAFE, data))[0]
+
+
+# texts, and what is none of this
+
+
+def test_texts_stay_texts() -> None:
+    text = "Pay 5 ETH\nto me, \u00fcber"
+    signed = b"\x19Ethereum Signed Message:\n" + str(len(text.encode())).encode() + text.encode()
+    assert effects("ecdsa", "keccak256", signed) == (Text(text),)
+    assert effects("ed25519", "none", text.encode()) == (Text(text),)
+    assert summary([effects("ecdsa", "keccak256", signed)], EMPTY) == "Sign a text."
+    # The length is another one.
+    assert isinstance(effects("ecdsa", "keccak256", signed + b"!")[0], Unknown)
+
+
+@pytest.mark.parametrize(
+    ("scheme", "hash", "message"),
+    [
+        ("ecdsa", "sha256", tokens()),
+        ("bip340", "keccak256", tokens()),
+        ("ecdsa", "keccak256", tokens() + b"\0"),
+        ("ecdsa", "keccak256", b"\x05" + tokens()[1:]),
+        ("ecdsa", "keccak256", b"\x19\x01" + bytes(64)),
+        ("ed25519", "none", b"\xff"),
+        ("ed25519", "none", "hidden\u202e".encode()),
+    ],
+)
+def test_what_cannot_be_read_is_called_so(scheme: str, hash: str, message: bytes) -> None:
+    (effect,) = effects(scheme, hash, message)
+    assert isinstance(effect, Unknown)
+
+
+def test_a_second_form_of_a_transaction_is_none() -> None:
+    """Two encodings of one transaction would show A and sign B."""
+    parsed = Transaction.parse(tokens())
+    numbers = [*map(rlp.integer, (1, 7, 10**9, 40 * 10**9, 100_000))]
+    assert b"\x02" + rlp.encode([*numbers, USDC, b"", parsed.data, []]) == tokens()
+    spoilt = [
+        rlp.encode([*numbers[:4], b"\0" + numbers[4], USDC, b"", parsed.data, []]),  # a zero in front
+        rlp.encode([*numbers, USDC, b"\0", parsed.data, []]),  # zero is empty
+        tokens()[1:].replace(b"\x07", b"\x81\x07", 1),  # a small number with a length
+        b"\xf9\x00" + tokens()[2:],  # a length with a zero in front
+    ]
+    for each in spoilt:
+        with pytest.raises(Unreadable):
+            Transaction.parse(b"\x02" + each)
+
+
+def test_many_things_are_counted_and_the_unknown_comes_first() -> None:
+    payments = [effects("ecdsa", "keccak256", tokens(amount)) for amount in range(20)]
+    words = summary([*payments, payments[0], effects("ed25519", "none", b"\xff")], EMPTY)
+    assert words.startswith("Do what nobody here can tell: 1 bytes")
+    assert (
+        f"Pay 0 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Ethereum (2 times)".lower()
+        in words.lower()
+    )
+    assert words.endswith("and 14 MORE THINGS, listed beside the messages.")
+
+
+# whatever comes
+
+ITEMS = st.lists(st.binary(max_size=70) | st.lists(st.lists(st.binary(max_size=70), max_size=2), max_size=2))
+
+
+@settings(max_examples=50)
+@given(ITEMS)
+def test_rlp_reads_what_it_writes(item: Any) -> None:
+    assert rlp.decode(rlp.encode(item)) == item
+
+
+@settings(max_examples=50)
+@given(st.sampled_from([b"", b"\1", b"\2", b"\3", b"\4"]), st.binary(max_size=200) | ITEMS.map(rlp.encode))
+def test_no_bytes_break_the_reader_of_transactions(type: bytes, content: bytes) -> None:
+    try:
+        parsed = Transaction.parse(type + content)
+    except Unreadable:
+        return
+    assert parsed.encode() == type + content
+
+
+@given(st.sampled_from([tokens(), transaction(SAFE, execute(TO, tokens(), 1))]), st.data())
+def test_a_changed_byte_says_something_else_or_nothing(message: bytes, data: st.DataObject) -> None:
+    at = data.draw(st.integers(0, len(message) - 1))
+    changed = message[:at] + bytes([data.draw(st.integers(0, 255))]) + message[at + 1 :]
+    assert summary([effects("ecdsa", "keccak256", changed)], EMPTY)
+
+
+TYPES = st.lists(st.sampled_from(["address", "bool", "uint8", "uint256", "bytes", "uint256[]"]), max_size=4)
+WORDS = st.lists(st.integers(0, 200) | st.integers(0, 2**256 - 1), max_size=12)
+
+
+@given(TYPES, WORDS, st.binary(max_size=40))
+def test_arguments_have_one_form(types: list[str], words: list[int], rest: bytes) -> None:
+    data = b"".join(word.to_bytes(32) for word in words) + rest
+    try:
+        found = solidity_abi.arguments(types, data)
+    except Unreadable:
+        return
+    assert call("", *found)[4:] == data
+
+
+def test_what_is_nested_deeper_than_any_transaction_ends_at_once() -> None:
+    deep = b""
+    for _ in range(3000):
+        deep = b"\xf9" + len(deep).to_bytes(2) + deep
+    with pytest.raises(Unreadable, match="lists within lists"):
+        rlp.decode(deep)
+    # A number of 90,000 bytes would be no number that Python prints.
+    huge = rlp.encode([b"\1" * 90_000, *[b"\1"] * 4, PAYEE, b"\1", b"", []])
+    assert isinstance(effects("ecdsa", "keccak256", b"\x02" + huge)[0], Unknown)

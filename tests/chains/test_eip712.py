@@ -1,0 +1,529 @@
+"""Tests of EIP-712 typed data: its digest and its decoded effects (R34)."""
+
+import gzip
+import json
+import re
+from typing import Any
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from chains.addresses import evm_address
+from chains.decoders import eip712_effects, registry
+from chains.decoders.effects import UNLIMITED, Effect, Unknown, Unreadable
+from chains.decoders.eip712 import TypedData
+from chains.decoders.ethereum import Transaction
+from mpc.message_hash import hash_message
+from tests.chains.eip712_builders import (
+    EVERYTHING,
+    OWNER_TEXT,
+    PERMIT,
+    data,
+    permit,
+    safe,
+    safe_message,
+    typed,
+)
+from tests.chains.evm_builders import PAYEE_TEXT, USDC_TEXT, call
+from tests.mpc.vectors import FOLDER, load
+from wire.address_book import EMPTY, Book, Token
+from wire.summaries.effects import is_clear, sentence
+
+PERMIT2 = "0x000000000022D473030F116dDEE9F6B43aC78BA3"
+ETHERS = FOLDER / "evm" / "typed-data.json.gz"
+
+
+def effects(document: dict[str, Any], signer: str = OWNER_TEXT) -> list[Effect]:
+    return list(eip712_effects.effects(TypedData.parse(data(document)), signer))
+
+
+def refusal(document: Any) -> str:
+    with pytest.raises(Unreadable) as refused:
+        TypedData.parse(document if isinstance(document, bytes) else data(document))
+    return str(refused.value)
+
+
+def digest(document: dict[str, Any]) -> str:
+    return hash_message("keccak256", TypedData.parse(data(document)).signed).hex()
+
+
+# what is signed
+
+
+def test_the_example_of_eip_712() -> None:
+    person = [{"name": "name", "type": "string"}, {"name": "wallet", "type": "address"}]
+    mail = [{"name": name, "type": "Person"} for name in ("from", "to")]
+    document = {
+        "types": {"Person": person, "Mail": [*mail, {"name": "contents", "type": "string"}]},
+        "domain": {
+            "name": "Ether Mail",
+            "version": "1",
+            "chainId": 1,
+            "verifyingContract": "0xCcCCccccCCCCcCCCCCCcCcCccCcCCCcCcccccccC",
+        },
+        "primaryType": "Mail",
+        "message": {
+            "from": {"name": "Cow", "wallet": "0xCD2a3d9F938E13CD947Ec05AbC7FE734Df8DD826"},
+            "to": {"name": "Bob", "wallet": "0xbBbBBBBbbBBBbbbBbbBbbbbBBbBbbbbBbBbbBBbB"},
+            "contents": "Hello, \u200bBöb!\n",
+        },
+    }
+    shown = TypedData.parse(data(document)).lines
+    assert shown[-1] == '  contents: "Hello, \\u200bBöb!\\n"'
+    assert shown[5:8] == ("Mail:", "  from:", '    name: "Cow"')
+    document["message"]["contents"] = "Hello, Bob!"  # type: ignore[index]
+    assert digest(document) == "be609aee343fb3c4b28e1df9e632fca64fcfaede20f02e86244efddf30957bd2"
+
+
+def test_every_kind_of_value_is_shown_and_signed() -> None:
+    """The digest is eth-account's."""
+    assert TypedData.parse(data(EVERYTHING)).lines[5:] == (
+        "All:",
+        "  permits:",
+        "    1:",
+        f"      owner: {OWNER_TEXT}",
+        f"      spender: {PAYEE_TEXT}",
+        "      value: 255",
+        "      nonce: 0",
+        "      deadline: 1800000000",
+        "  sizes:",
+        "    1: none",
+        "    2:",
+        "      1: 1",
+        "      2: -2",
+        '  said: "a\\u202eb\\n\\"\\u3164"',
+        "  mark: 0x01020304",
+        "  data: 0x",
+        "  done: true",
+    )
+    assert digest(EVERYTHING) == "5e17ef890b32d106550345e4c9659c966e8f8541efe9895836b91b5efa491ab2"
+
+
+def test_every_message_of_ethers_gives_its_encoding_and_digest() -> None:
+    if not ETHERS.exists():
+        pytest.skip("the vectors are no part of the project")
+    cases = json.loads(gzip.decompress(ETHERS.read_bytes()))
+    for case in cases:
+        document = {name: case[name] for name in ("types", "domain", "primaryType")}
+        parsed = TypedData.parse(data(document | {"message": case["data"]}))
+        assert f"0x{parsed.encoded.hex()}" == case["encoded"]
+        assert f"0x{hash_message('keccak256', parsed.signed).hex()}" == case["digest"]
+    assert len(cases) == 65
+
+
+@pytest.mark.parametrize("value", [12_500_000_000, "12500000000", "0x2e90edd00", "0x02E90EDD00"])
+def test_numbers_may_come_as_any_program_sends_them(value: Any) -> None:
+    assert digest(permit(value=value)) == digest(permit())
+
+
+def test_types_that_nobody_uses_may_be_there() -> None:
+    more = {f"T{number}": [] for number in range(31)}
+    assert digest(permit() | {"types": {"Permit": PERMIT, **more}}) == digest(permit())
+
+
+def test_a_number_of_256_bits_need_be_no_text() -> None:
+    """As Python writes it."""
+    assert digest(permit(value=UNLIMITED)) == digest(permit(value=str(UNLIMITED)))
+
+
+def test_the_domain_is_what_its_type_says() -> None:
+    """Wallets make up the type where there is none; Safe before 1.3.0 has no chain in it."""
+    fields = [
+        {"name": "name", "type": "string"},
+        {"name": "version", "type": "string"},
+        {"name": "chainId", "type": "uint256"},
+        {"name": "verifyingContract", "type": "address"},
+    ]
+    document = permit()
+    assert digest(permit() | {"types": {"EIP712Domain": fields, "Permit": PERMIT}}) == digest(document)
+    # Another order is another domain.
+    turned = document | {"types": {"EIP712Domain": fields[::-1], "Permit": PERMIT}}
+    assert digest(turned) != digest(document)
+    shorter = {"types": {"EIP712Domain": fields[:2], "Permit": PERMIT}}
+    assert "do not name 'chainId'" in refusal(document | shorter)
+
+
+@pytest.mark.parametrize(
+    ("changes", "why"),
+    [
+        ({"value": -1}, "value is no uint256"),
+        ({"value": 2**256}, "value is no uint256"),
+        ({"value": True}, "value is no uint256"),
+        ({"value": 1.5}, "no whole one"),
+        ({"value": "1 "}, "value is no uint256"),
+        ({"value": None}, "value is no uint256"),
+        ({"spender": PAYEE_TEXT[2:]}, "spender is no address"),
+        ({"spender": PAYEE_TEXT + "00"}, "spender is no address"),
+        # It would be shown and not signed.
+        ({"to": PAYEE_TEXT}, "do not name 'to'"),
+        ({"dataGas": 0}, "do not name 'dataGas'"),
+    ],
+    ids=str,
+)
+def test_a_value_that_could_be_two_is_refused(changes: dict[str, Any], why: str) -> None:
+    assert why in refusal(permit(**changes))
+
+
+@pytest.mark.parametrize(
+    ("document", "why"),
+    [
+        (b"", "no JSON"),
+        (b"\xff", "no JSON"),
+        (b"[" * 50_000, "no JSON"),
+        (b'{"types":{},"types":{}}', "a name twice"),
+        (b'{"types":NaN}', "no whole one"),
+        (b"[]", "something else where an object belongs"),
+        ({}, "without domain"),
+        (permit() | {"extra": 1}, "do not name 'extra'"),
+        (permit() | {"primaryType": "EIP712Domain"}, "none of its types"),
+        (permit() | {"primaryType": ["Permit"]}, "none of its types"),
+        (permit() | {"types": {"Permit": [{"name": "owner", "type": "adress"}]}}, "lacks the type adress"),
+        (permit() | {"types": {"Permit": [*PERMIT, PERMIT[0]]}}, "that no struct has"),
+        # With the same text as another type, people would see other fields than those that are signed.
+        (
+            permit() | {"types": {"Permit": [{"name": "owner,address spender", "type": "address"}]}},
+            "that no struct has",
+        ),
+        (permit() | {"types": {"uint256": [], "Permit": PERMIT}}, "no struct"),
+        (permit() | {"types": {"A()B": [], "Permit": PERMIT}}, "no struct"),
+        (permit() | {"types": {f"T{number}": [] for number in range(33)}}, "up to 32 types"),
+        (permit() | {"domain": {"chain": 1}}, "do not name 'chain'"),
+        (
+            permit() | {"types": {"EIP712Domain": [{"name": "chainId", "type": "string"}], "Permit": PERMIT}},
+            "none of EIP-712",
+        ),
+    ],
+    ids=lambda value: str(value)[:40],
+)
+def test_what_is_no_typed_data_is_refused(document: Any, why: str) -> None:
+    assert why in refusal(document)
+
+
+@pytest.mark.parametrize(
+    ("type", "value"),
+    [
+        ("bytes4", "0x123456"),
+        ("bytes4", "0x1234567890"),
+        ("bytes", "0x123"),
+        ("bytes", "1234"),
+        ("bool", "true"),
+        ("string", 5),
+        ("string", "\ud800"),
+        ("int8", 128),
+        ("int8", -129),
+    ],
+)
+def test_a_value_has_the_size_and_form_of_its_type(type: str, value: Any) -> None:
+    document = typed("T", [{"name": "value", "type": type}], {"value": value})
+    assert refusal(document) == f"typed data whose value is no {type}"
+
+
+def test_lists_have_the_size_that_their_type_says() -> None:
+    fields = [{"name": "pairs", "type": "uint8[2][]"}]
+    assert TypedData.parse(data(typed("Pairs", fields, {"pairs": [[1, 2], [3, 4]]}))).lines[-6:-3] == (
+        "    1:",
+        "      1: 1",
+        "      2: 2",
+    )
+    assert refusal(typed("T", [{"name": "list", "type": "uint8[]"}], {"list": "12"}))
+    assert "2 is no such list" in refusal(typed("Pairs", fields, {"pairs": [[1, 2], [3]]}))
+
+
+def test_what_is_nested_too_deep_is_refused() -> None:
+    """A type may have lists of itself."""
+    fields = [{"name": "of", "type": "Node[]"}, {"name": "sizes", "type": "uint8[]"}]
+
+    def nested(depth: int) -> dict[str, Any]:
+        message: dict[str, Any] = {"of": [], "sizes": [1]}
+        for _ in range(depth):
+            message = {"of": [message], "sizes": []}
+        return typed("Node", fields, message)
+
+    assert TypedData.parse(data(nested(7)))
+    assert "nested deeper than 16 levels" in refusal(nested(8))
+
+
+# what it does
+
+
+def test_r34_a_permit_is_said_like_a_payment() -> None:
+    (allowed,) = effects(permit())
+    assert sentence(allowed) == (
+        f"Let {PAYEE_TEXT} take 12,500,000,000 base units of token {USDC_TEXT} on Ethereum, at any time (if"
+        " handed in by 2027-01-15 08:00:00 UTC)."
+    )
+    # Of another account, which may count this key among its owners.
+    assert f" from {OWNER_TEXT}, " in sentence(effects(permit(), PAYEE_TEXT)[0])
+    assert sentence(effects(permit(deadline=UNLIMITED, value=UNLIMITED))[0]) == (
+        f"Let {PAYEE_TEXT} take any amount of token {USDC_TEXT} on Ethereum, at any time."
+    )
+
+
+def test_dais_older_permit_is_for_all_or_nothing() -> None:
+    fields = {
+        "holder": "address",
+        "spender": "address",
+        "nonce": "uint256",
+        "expiry": "uint256",
+        "allowed": "bool",
+    }
+
+    def said(allowed: bool, expiry: int = 0) -> str:
+        values = {
+            "holder": OWNER_TEXT,
+            "spender": PAYEE_TEXT,
+            "nonce": 0,
+            "expiry": expiry,
+            "allowed": allowed,
+        }
+        types = [{"name": name, "type": type} for name, type in fields.items()]
+        return sentence(effects(typed("Permit", types, values))[0])
+
+    # 0: it does not expire.
+    assert said(True) == f"Let {PAYEE_TEXT} take any amount of token {USDC_TEXT} on Ethereum, at any time."
+    assert "take 0 base units" in said(False)
+    assert said(True, 1).endswith("(if handed in by 1970-01-01 00:00:01 UTC).")
+
+
+def permit2(amount: int, expiration: int, **changes: Any) -> dict[str, Any]:
+    """Of Permit2, for one token; changes: of the document."""
+    details = [
+        {"name": "token", "type": "address"},
+        {"name": "amount", "type": "uint160"},
+        {"name": "expiration", "type": "uint48"},
+        {"name": "nonce", "type": "uint48"},
+    ]
+    single = [
+        {"name": "details", "type": "PermitDetails"},
+        {"name": "spender", "type": "address"},
+        {"name": "sigDeadline", "type": "uint256"},
+    ]
+    value = {"token": USDC_TEXT, "amount": amount, "expiration": expiration, "nonce": 0}
+    return {
+        "types": {"PermitDetails": details, "PermitSingle": single},
+        "domain": {"name": "Permit2", "chainId": 1, "verifyingContract": PERMIT2},
+        "primaryType": "PermitSingle",
+        "message": {"details": value, "spender": PAYEE_TEXT, "sigDeadline": UNLIMITED},
+    } | changes
+
+
+def test_unlimited_has_160_bits_in_permit2() -> None:
+    (allowed,) = effects(permit2(2**160 - 1, 1_800_000_000))
+    assert sentence(allowed) == (
+        f"Let {PAYEE_TEXT} take any amount of token {USDC_TEXT} on Ethereum, until 2027-01-15 08:00:00 UTC."
+    )
+    (allowed,) = effects(permit2(5, 1_800_000_000))
+    assert sentence(allowed).startswith(
+        f"Let {PAYEE_TEXT} take 5 base units of token {USDC_TEXT} on Ethereum"
+    )
+
+
+def test_a_permit_for_nothing_is_not_silent() -> None:
+    """Whoever approves always reads something."""
+    types = permit2(1, 1)["types"]
+    details, *others = types["PermitSingle"]
+    types["PermitBatch"] = [details | {"type": "PermitDetails[]"}, *others]
+    message = {"details": [], "spender": PAYEE_TEXT, "sigDeadline": 1}
+    (unknown,) = effects(permit2(1, 1, types=types, primaryType="PermitBatch", message=message))
+    assert "(PermitBatch)" in sentence(unknown)
+
+
+@pytest.mark.parametrize("witness", [False, True])
+def test_a_transfer_by_permit2_is_allowed_once(witness: bool) -> None:
+    fields = {
+        "permitted": "TokenPermissions",
+        "spender": "address",
+        "nonce": "uint256",
+        "deadline": "uint256",
+    }
+    fields |= {"witness": "uint8"} if witness else {}
+    name = f"Permit{'Witness' * witness}TransferFrom"
+    tokens = [{"name": "token", "type": "address"}, {"name": "amount", "type": "uint256"}]
+    types = {"TokenPermissions": tokens, name: [{"name": key, "type": type} for key, type in fields.items()]}
+    values = {
+        "permitted": {"token": USDC_TEXT, "amount": 7},
+        "spender": PAYEE_TEXT,
+        "nonce": 0,
+        "deadline": 1,
+    }
+    message = values | ({"witness": 5} if witness else {})
+    allowed, *more = effects(permit2(1, 1, types=types, primaryType=name, message=message))
+    words = (
+        f"Let {PAYEE_TEXT} take 7 base units of token {USDC_TEXT} on Ethereum, until 1970-01-01 00:00:01 UTC."
+    )
+    assert sentence(allowed) == words
+    assert [sentence(each) for each in more] == [
+        f"Do what nobody here can tell: what {PAYEE_TEXT} has to do for it (witness)."
+    ] * witness
+
+
+def test_only_the_contract_says_what_a_message_is_for() -> None:
+    """Its name is free text."""
+    for domain in ({"name": "Permit2", "chainId": 1, "verifyingContract": PAYEE_TEXT}, {"name": "Permit2"}):
+        (unknown,) = effects(permit2(1, 1, domain=domain))
+        assert isinstance(unknown, Unknown)
+    order = typed("Order", [{"name": "salt", "type": "uint8"}], {"salt": 7}, domain=permit2(1, 1)["domain"])
+    assert f"typed data (Order) for {PERMIT2}" in sentence(*effects(order))
+    assert "(Permit) for any contract on any chain" in sentence(*effects(permit() | {"domain": {}}))
+    lasting = permit() | {"domain": {"name": "USD Coin", "verifyingContract": USDC_TEXT}}
+    unknown, allowed = effects(lasting)
+    assert "names no chain" in sentence(unknown)
+    assert "on any chain" in sentence(allowed)
+
+
+def test_a_message_that_nobody_knows_is_named_with_its_contract() -> None:
+    order = typed("Order", [{"name": "salt", "type": "uint256"}], {"salt": 7})
+    assert [sentence(each, EMPTY) for each in effects(order)] == [
+        f"Do what nobody here can tell: typed data (Order) for {USDC_TEXT} on Ethereum."
+    ]
+
+
+def test_r34_a_safe_is_taken_apart() -> None:
+    transfer = call("transfer(address,uint256)", int(PAYEE_TEXT, 16), 5)
+    assert [sentence(each, EMPTY) for each in effects(safe(USDC_TEXT, transfer))] == [
+        f"Pay 5 base units of token {USDC_TEXT} to {PAYEE_TEXT} on Ethereum from {OWNER_TEXT}."
+    ]
+    (taken,) = effects(safe(PAYEE_TEXT, transfer, operation=1))
+    assert isinstance(taken, Unknown)
+    assert taken.forbidden
+    assert f"DELEGATECALL: code of {PAYEE_TEXT} may take Safe {OWNER_TEXT}" in taken.why
+
+
+def test_the_older_name_that_safes_programs_say_as_well() -> None:
+    """safe-eth-py does; what it says of it has to be the same."""
+    assert digest(safe(PAYEE_TEXT, dataGas=0)) == digest(safe(PAYEE_TEXT))
+    assert "do not name 'dataGas'" in refusal(safe(PAYEE_TEXT, dataGas=1))
+    other = typed("Gas", [{"name": "baseGas", "type": "uint8"}], {"baseGas": 0, "dataGas": 0})
+    assert "do not name 'dataGas'" in refusal(other)
+    for message in ([], "baseGas", {"dataGas": 0}):
+        assert refusal(safe(PAYEE_TEXT) | {"message": message})
+
+
+def test_a_digest_in_the_name_of_a_contract_is_called_so() -> None:
+    (digest,), (text,) = (effects(safe_message(content)) for content in (b"d" * 32, b"hello"))
+    assert isinstance(digest, Unknown)
+    assert isinstance(text, Unknown)
+    assert (digest.forbidden, text.forbidden) == (True, False)
+    assert digest.why == f"{text.why}: 32 bytes, as a digest has"
+
+
+# The registry of ERC-7730 says what people should read. These files get less here, and say so: a call of a
+# contract that is named in full, or fields that are shown one by one.
+ONLY_A_CALL = {
+    "1inch/testsv2/calldata-AggregationRouterV3": "a swap",
+    "1inch/testsv2/calldata-AggregationRouterV5": "a swap",
+    "1inch/testsv2/calldata-NativeOrderFactory": "an order",
+    "1inch/testsv2/eip712-AggregationRouterV6": "an order",
+    "lido/testsv2/calldata-stETH": "one of three: staking",
+    "lido/testsv2/calldata-wstETH": "three of eight: wrapping, unwrapping, a lower allowance",
+    "safe/testsv2/calldata-Safe-1.4.1": "a new Safe",
+    "safe/testsv2/calldata-SafeProxyFactory-1.3.0": "a new Safe",
+    "uniswap/testsv2/eip712-UniswapX-DutchOrder": "what the spender gives for it",
+    "uniswap/testsv2/eip712-UniswapX-LimitOrder": "what the spender gives for it",
+}
+# Its domain lacks a field of its own type, and no wallet could sign it.
+NOT_COMPLETE = "permit/testsv2/eip712-permit-avalanche_c_chain-yetiswap"
+
+
+def test_people_read_the_facts_that_the_registry_wants() -> None:
+    """Who, how much, to whom, until when."""
+    for files in load("erc7730/tests.json"):
+        less = set()
+        for path, file in files.items():
+            name = path.removeprefix("registry/").removesuffix(".tests.json")
+            if name == NOT_COMPLETE:
+                assert refusal(file["tests"][0]["data"]) == "typed data without version"
+            elif any(missing(test, file.get("dataProvider", {}).get("tokens", {})) for test in file["tests"]):
+                less.add(name)
+        assert len(files) == 39
+        assert less == set(ONLY_A_CALL)
+
+
+def missing(test: dict[str, Any], tokens: dict[str, dict[str, Any]]) -> list[str]:
+    """What our words call unknown, with the contract, and the registry's facts that they lack.
+
+    tokens: what a vault's book would have.
+    """
+    if "data" in test:
+        chain, read = test["data"]["domain"]["chainId"], effects(test["data"])
+    else:
+        message = bytes.fromhex(test["rawTx"][2:])
+        chain, read = Transaction.parse(message).chain_id, [*registry.effects("ecdsa", "keccak256", message)]
+    book = Book(
+        tokens=tuple(
+            Token(f"chain {chain}", evm_address(bytes.fromhex(each[2:])), token["symbol"], token["decimals"])
+            for each, token in tokens.items()
+        )
+    )
+    words = " ".join(sentence(each, book) for each in read).replace(",", "")
+    unclear = [sentence(each, EMPTY) for each in read if not is_clear(each)]
+    assert all(re.search("0x[0-9a-fA-F]{40}", each) for each in unclear)
+    return unclear + [fact for fact in map(fact_of, test["expected"]["fields"]) if fact not in words]
+
+
+def fact_of(field: dict[str, Any]) -> str:
+    """As our words have it."""
+    value = "" if field["label"] in HOW else str(field["value"])
+    for theirs, ours in SAME.items():
+        value = re.sub(theirs, ours, value)
+    return value
+
+
+# How a Safe does it, which its effects follow from; and nothing: no gas paid, no limit on its beginning.
+HOW = ("Operation type", "Transaction", "Gas amount", "Gas price", "Gas token", "Gas receiver", "Valid after")
+SAME = {
+    "^(Unlimited|Any amount) ": "any amount of ",
+    "^true$": "any amount of ",
+    "Z$": " UTC",
+    # Its code does what a Safe is to do at once; that is said, one by one.
+    "^(0x38869bf66a61cF6bDB996A6aE40D5853Fd43B526|0 ETH)$": "",
+}
+
+
+# whatever comes
+
+ANYTHING = [
+    None,
+    True,
+    -1,
+    2**300,
+    1.5,
+    "",
+    "0x",
+    "0x0",
+    "1",
+    "uint8[2]",
+    "Permit",
+    "\ud800",
+    [],
+    [[]],
+    {},
+    {"": 0},
+]
+
+
+@settings(max_examples=80)
+@given(st.data())
+def test_nothing_breaks_the_reader(choice: st.DataObject) -> None:
+    """Any part of a good document may be anything."""
+    document = json.loads(data(choice.draw(st.sampled_from([permit(), safe(PAYEE_TEXT), permit2(1, 2)]))))
+    where, key = document, choice.draw(st.sampled_from([*document]))
+    while where[key] and isinstance(where[key], dict | list) and choice.draw(st.booleans()):
+        where = where[key]
+        key = choice.draw(st.sampled_from([*where] if isinstance(where, dict) else range(len(where))))
+    where[key] = choice.draw(st.sampled_from(ANYTHING))
+    try:
+        assert all(map(sentence, effects(document)))
+    except Unreadable:
+        return
+
+
+@settings(max_examples=50)
+@given(st.binary(max_size=60), st.integers(0, 700), st.integers(0, 60))
+def test_no_bytes_break_the_reader_of_typed_data(content: bytes, start: int, size: int) -> None:
+    good = data(permit())
+    try:
+        TypedData.parse(good[:start] + content + good[start + size :])
+    except Unreadable:
+        return

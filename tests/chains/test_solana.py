@@ -1,0 +1,196 @@
+"""Tests of decoding Solana messages, which were generated with solders 0.29 (R34)."""
+
+from dataclasses import replace
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from chains.decoders.effects import Text, Unreadable
+from chains.decoders.registry import effects
+from chains.decoders.solana import Message
+from chains.solana_token_account import token_account
+from mpc.base58 import b58decode, b58encode
+from wire.address_book import EMPTY, Book, Payee
+from wire.sign_batch import Batch, BatchItem
+from wire.summaries import transaction_expiry
+from wire.summaries.effects import sentence
+
+# Account n is 32 times the byte n; 1 signs.
+ONE, TWO = "4vJ9JU1bJJE96FWSJKvHsmmFADCg4gpZQff4P3bkLKi", "8qbHbw2BbbTHBW1sbeqakYXVKRQM8Ne7pLK7m6CVfeR"
+FOUR, FIVE = "GgBaCs3NCBuZN12kCJgAW63ydqohFkHEdfdEXBPzLHq", "LbUiWL3xVV8hTFYBVdbTNrpDo41NKS6o3LHHuDzjfcY"
+SIX, SEVEN = "QWmroo4YnnMqYW3cnxWkFdaTxGD3P7vMSzwMHGbUzwF", "US517G5965aydkZ46HS38QLi7UQiSojurfbQfKCELFx"
+TRANSFER = bytes.fromhex(
+    "0100010301010101010101010101010101010101010101010101010101010101010101010202020202020202020202020202"
+    "0202020202020202020202020202020202020000000000000000000000000000000000000000000000000000000000000000"
+    "090909090909090909090909090909090909090909090909090909090909090901020200010c02000000002f685900000000"
+)
+# Version 0, with a limit and a price of computing.
+TOKENS = bytes.fromhex(
+    "8001000306010101010101010101010101010101010101010101010101010101010101010103030303030303030303030303"
+    "0303030303030303030303030303030303030305050505050505050505050505050505050505050505050505050505050505"
+    "050306466fe5211732ffecadba72c39be7bc8ce5bbc5f7126b2c439b3a400000000404040404040404040404040404040404"
+    "04040404040404040404040404040406ddf6e1d765a193d9cbe146ceeb79ac1cb485ed5f5b37913a8cf5857eff00a9090909"
+    "09090909090909090909090909090909090909090909090909090909090303000502400d03000300090341420f0000000000"
+    "0504010402000a0c00dd0ee9020000000600"
+)
+# 6 pays the fee, and 1 the rest.
+LASTING = bytes.fromhex(
+    "8002000206060606060606060606060606060606060606060606060606060606060606060601010101010101010101010101"
+    "0101010101010101010101010101010101010102020202020202020202020202020202020202020202020202020202020202"
+    "0207070707070707070707070707070707070707070707070707070707070707070000000000000000000000000000000000"
+    "00000000000000000000000000000006a7d517192c568ee08a845f73d29788cf035c3145b21ab344d8062ea9400000090909"
+    "09090909090909090909090909090909090909090909090909090909090204030305010404000000040201020c0200000000"
+    "2f68590000000000"
+)
+WITH_A_TABLE = bytes.fromhex(
+    "8001000102010101010101010101010101010101010101010101010101010101010101010100000000000000000000000000"
+    "0000000000000000000000000000000000000009090909090909090909090909090909090909090909090909090909090909"
+    "0901010200020c02000000002f68590000000001080808080808080808080808080808080808080808080808080808080808"
+    "0808010000"
+)
+# Tokens for 2, whose account for them is made if there is none.
+TO_A_PERSON = bytes.fromhex(
+    "800100050801010101010101010101010101010101010101010101010101010101010101010303030303030303030303030303"
+    "030303030303030303030303030303030303ecbe536a55687c37ad8ea7ac37846aafceb3e510aa9b22a37e898fb15dcbaf3f00"
+    "000000000000000000000000000000000000000000000000000000000000000202020202020202020202020202020202020202"
+    "020202020202020202020202040404040404040404040404040404040404040404040404040404040404040406ddf6e1d765a1"
+    "93d9cbe146ceeb79ac1cb485ed5f5b37913a8cf5857eff00a98c97258f4e2489f1bb3d1029148e0d830b5a1399daff1084048e"
+    "7bd8dbe9f859090909090909090909090909090909090909090909090909090909090909090902070600020405030601010604"
+    "010502000a0c00dd0ee9020000000600"
+)
+# Version 1, with a price for a place in front, and limits.
+NEWEST = bytes.fromhex(
+    "810100011700000009090909090909090909090909090909090909090909090909090909090909090103010101010101010101"
+    "010101010101010101010101010101010101010101010102020202020202020202020202020202020202020202020202020202"
+    "020202020000000000000000000000000000000000000000000000000000000000000000d204000000000000400d0300000001"
+    "0002020c00000102000000002f685900000000"
+)
+TOKEN_PROGRAM = b58decode("TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA")
+
+
+def said(message: bytes) -> list[str]:
+    return [sentence(each, EMPTY) for each in effects("ed25519", "none", message)]
+
+
+def test_transfers_are_payments() -> None:
+    assert said(TRANSFER) == [f"Pay 1.5 SOL to {TWO} on Solana.", "Fee at most 0.000005 SOL."]
+    assert said(TOKENS) == [
+        f"Pay 12,500 of token {FOUR} to token account {FIVE} on Solana.",
+        "Fee at most 0.000205001 SOL.",
+    ]
+
+
+def test_whoever_gets_tokens_is_a_person_where_the_message_tells_or_the_book() -> None:
+    assert said(TO_A_PERSON) == [
+        f"Pay at most 0.00203928 SOL to {TWO} on Solana, as rent for its token account.",
+        f"Pay 12,500 of token {FOUR} to {TWO} on Solana.",
+        "Fee at most 0.000005 SOL.",
+    ]
+    # By another program than Solana's, which could give the account to anybody.
+    foreign = said(TO_A_PERSON.replace(b"\5\3\6\1\1", b"\5\3\3\1\1"))
+    assert foreign[0].startswith("Call ATokenGP")
+    account = b58encode(token_account(b"\2" * 32, b"\4" * 32))
+    assert foreign[1] == f"Pay 12,500 of token {FOUR} to token account {account} on Solana."
+    book = Book(payees=(Payee("payroll", "Solana", TWO),))
+    _, paid, _ = effects("ed25519", "none", TO_A_PERSON.replace(b"\5\3\6\1\1", b"\5\3\3\1\1"))
+    assert f"to payroll (token account {account}) on Solana" in sentence(paid, book)
+
+
+def test_version_1_has_its_settings_in_front() -> None:
+    assert said(NEWEST) == [f"Pay 1.5 SOL to {TWO} on Solana.", "Fee at most 0.000006234 SOL."]
+    for spoilt in (
+        NEWEST.replace(b"\x17\0\0\0", b"\x37\0\0\0"),  # a setting that nobody knows
+        NEWEST.replace(b"\x17\0\0\0", b"\x16\0\0\0"),  # half of the price
+        NEWEST.replace(b"\2" * 32, b"\1" * 32),  # one account twice
+        NEWEST + b"\0",
+    ):
+        with pytest.raises(Unreadable):
+            Message.parse(spoilt)
+
+
+def test_who_pays_is_said_where_several_sign() -> None:
+    paid, fee = said(LASTING)
+    assert paid == f"Pay 1.5 SOL to {TWO} on Solana from {ONE}."
+    assert fee == f"Fee at most 0.00001 SOL from {SIX}."
+
+
+def test_how_long_a_message_lasts() -> None:
+    batch = Batch("ed25519", "none", (BatchItem(LASTING), BatchItem(TRANSFER), BatchItem(NEWEST)))
+    stays, lapses = transaction_expiry.notes(batch)
+    assert stays.endswith(f"it stays good until it is sent, or the nonce of {SEVEN} changes.")
+    assert "recent blockhash, which Solana forgets after about a minute" in lapses
+    # Anywhere else it uses up a nonce, and the message lapses all the same.
+    parsed = Message.parse(LASTING)
+    later = replace(parsed, instructions=parsed.instructions[::-1]).encode()
+    assert [*transaction_expiry.notes(replace(batch, items=(BatchItem(later),)))] == [lapses]
+    assert said(later)[1].startswith(f"Call {'1' * 32} on Solana (0x04000000)")
+    assert not [*transaction_expiry.notes(replace(batch, items=(BatchItem(b"hello"),)))]
+
+
+def test_what_is_not_in_the_message_is_not_guessed() -> None:
+    unknown, fee = said(WITH_A_TABLE)
+    assert "accounts that are not in the message" in unknown
+    assert fee == "Fee at most 0.000005 SOL."
+
+
+def test_other_instructions_are_calls() -> None:
+    # The system program's 8, which gives an account its size.
+    called, _ = said(TRANSFER.replace(b"\x0c\x02", b"\x0c\x08"))
+    assert called.startswith(f"Call {'1' * 32} on Solana (0x08000000002f6859): what that does nobody")
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        TRANSFER.replace(bytes(32), b"p" * 32),  # another program
+        TOKENS.replace(TOKEN_PROGRAM, b"p" * 32),
+        TRANSFER.replace(b"\x02\0\x01\x0c\x02", b"\x03\0\x01\x01\x0c\x02"),  # one account more
+        TRANSFER.replace(b"\x0c\x02", b"\x0d\x02") + b"\0",  # one byte more
+    ],
+)
+def test_what_only_looks_like_a_transfer_is_a_call(message: bytes) -> None:
+    called, _ = said(message)
+    assert called.startswith("Call ")
+
+
+@pytest.mark.parametrize(
+    "spoilt",
+    [
+        TRANSFER + b"\0",
+        TRANSFER[:-1],
+        b"\0" + TRANSFER[1:],  # nobody signs
+        b"\1\1" + TRANSFER[2:],  # who pays is only read
+        b"\1\0\3" + TRANSFER[3:],  # one account more is only read than there are
+        b"\x81" + TRANSFER,  # version 1
+        TRANSFER.replace(b"\x01\x02\x02\0\x01", b"\x01\x02\x02\0\x03"),  # no such account
+        TRANSFER.replace(b"\x01\x02\x02\0\x01", b"\x81\0\x02\x02\0\x01"),  # a length in its longer form
+        TRANSFER.replace(b"\x01\x02\x02\0\x01", b"\x01\0\x02\0\x01"),  # who pays is no program
+    ],
+)
+def test_a_message_has_one_form(spoilt: bytes) -> None:
+    assert spoilt != TRANSFER
+    with pytest.raises(Unreadable):
+        Message.parse(spoilt)
+
+
+def test_no_text_passes_as_a_message() -> None:
+    """33 signatures, the fewest that visible letters ask for, are more than a transaction holds."""
+    text = "! !C" + "a" * 32 * 67 + "b" * 32
+    data = text.encode() + b"\0"
+    with pytest.raises(Unreadable, match="more than a transaction"):
+        Message.parse(data)
+    assert effects("ed25519", "none", text.encode()) == (Text(text),)
+
+
+@settings(max_examples=50)
+@given(st.sampled_from([TRANSFER, TOKENS, LASTING, WITH_A_TABLE, TO_A_PERSON, NEWEST]), st.data())
+def test_no_bytes_break_the_reader(message: bytes, data: st.DataObject) -> None:
+    at = data.draw(st.integers(0, len(message)))
+    changed = message[:at] + data.draw(st.binary(max_size=4)) + message[at + data.draw(st.integers(0, 4)) :]
+    try:
+        parsed = Message.parse(changed)
+    except Unreadable:
+        return
+    assert parsed.encode() == changed
+    assert [sentence(each, EMPTY) for each in parsed.effects()]

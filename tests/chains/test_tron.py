@@ -1,0 +1,85 @@
+"""Tests of decoding Tron transactions, with real transactions from that network (R34)."""
+
+import pytest
+from coincurve import PublicKey
+from hypothesis import given
+from hypothesis import strategies as st
+
+from chains.addresses import tron
+from chains.decoders.effects import Unreadable
+from chains.decoders.registry import effects
+from chains.decoders.signed_output import finished
+from chains.decoders.tron import Transaction
+from mpc.signing import Signature
+from wire.address_book import Book, Payee, Token
+from wire.summaries.effects import sentence
+
+# 125 TRX, with its signature.
+COINS = bytes.fromhex(
+    "0a02c25122085c685c92bf035e7240988c89d0f72d5a68080112640a2d747970652e676f6f676c65617069732e636f6d2f70726f"
+    "746f636f6c2e5472616e73666572436f6e747261637412330a1541859009fd225692b11237a6ffd8fdba2eb7140cca121541bf97"
+    "a54f4b829c4e9253b26024b1829e1a3b112018c0b2cd3b70e0cb85d0f72d"
+)
+SIGNED = (
+    "1fd210045f5bdcf375cd478cf46ff735f132281b990bc199acf1952bd438929d"
+    "1d03e12de5ea7dcb89cff5b8cfc5d161661a5c1fe6a6a2422edb313b91390753"
+)
+OWNER, PAYEE = "TN9RRaXkCFtTXRso2GdTZxSxxwufzxLQPP", "TTSFjEG3Lu9WkHdp4JrWYhbGP6K1REqnGQ"
+TOKENS = bytes.fromhex(
+    "0a023bc72208a5b57140c2f487fa40889c9dc6e7305aae01081f12a9010a31747970652e676f6f676c65617069732e636f6d2f70"
+    "726f746f636f6c2e54726967676572536d617274436f6e747261637412740a154175f09e51f8ecb695a0be1701581ec9493b1644"
+    "95121541eca9bc828a3005b9a3b909f2cc5c2a54794de05f2244a9059cbb000000000000000000000000526f3626eaccc3f5fadd"
+    "8f5f51fd9c49ce53b090000000000000000000000000000000000000000000000000000000000000006470ddda99c6e730900180"
+    "a3c347"
+)
+TETHER = "TXYZopYRdj2D9XRtbG411XZZ3kM5VkAeBf"
+
+
+def said(message: bytes, book: Book | None = None) -> list[str]:
+    return [sentence(each, book or Book()) for each in effects("ecdsa", "sha256", message)]
+
+
+def test_coins_and_tokens_are_payments() -> None:
+    paid, fee = said(COINS)
+    assert paid == f"Pay 125 TRX to {PAYEE} on Tron from {OWNER}."
+    assert fee == f"Fee at most 1.368 TRX from {OWNER}."
+    paid, fee = said(TOKENS)
+    assert paid.startswith(f"Pay 100 base units of token {TETHER} to TH")
+    assert "Fee at most 151." in fee
+    payee = paid.split()[8]
+    book = Book((Payee("payroll", "Tron", payee),), (Token("Tron", TETHER, "USDT", 6),))
+    assert said(TOKENS, book)[0].startswith(f"Pay 0.0001 USDT to payroll ({payee}) on Tron from T")
+
+
+def test_it_is_signed_as_it_was() -> None:
+    made = bytes.fromhex(SIGNED)
+    key = PublicKey.from_signature_and_message(made + b"\0", COINS)
+    assert tron(key.format()) == OWNER
+    signature = Signature(made, key.format())
+    assert finished("ecdsa", "sha256", COINS, signature) == {
+        "transaction": f"0a{len(COINS):02x}01{COINS.hex()}1241{SIGNED}1b"
+    }
+
+
+@pytest.mark.parametrize(
+    "spoilt",
+    [
+        COINS + b"\x98\x01\1",  # a field that nobody knows
+        COINS + b"\x70\1",  # a field twice
+        COINS.replace(b"\x5a\x68\x08\1", b"\x5a\x68\x08\2"),  # another type than its contract
+        COINS.replace(b"\x15\x41\xbf", b"\x15\x42\xbf"),  # an account of another network
+        COINS.replace(b"\x0a\2", b"\x0a\x82\0", 1),  # a length in a longer form
+        COINS[:-1],
+    ],
+)
+def test_a_second_form_of_a_transaction_is_none(spoilt: bytes) -> None:
+    assert spoilt != COINS
+    with pytest.raises(Unreadable):
+        Transaction.parse(spoilt)
+
+
+@given(st.sampled_from([COINS, TOKENS]), st.data())
+def test_no_bytes_break_the_reader(message: bytes, data: st.DataObject) -> None:
+    at = data.draw(st.integers(0, len(message)))
+    changed = message[:at] + data.draw(st.binary(max_size=4)) + message[at + data.draw(st.integers(0, 4)) :]
+    assert said(changed)

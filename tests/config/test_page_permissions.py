@@ -1,0 +1,247 @@
+"""Access to every page that is not part of an API.
+
+Each path is tried by an anonymous visitor, an auditor, an administrator of another organisation, an
+administrator of this organisation and a superuser. A new path fails the test until it is listed here.
+"""
+
+import re
+import time
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from django.contrib import admin
+from django.contrib.auth.models import User
+from django.test import Client, RequestFactory
+from django.urls import get_resolver, reverse
+
+from quorate.accounts.models import Passkey
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.vaults.conftest import ACTOR, Tenant
+from tests.vaults.test_tenants import ids_of, patterns
+from vaults import services
+
+ALL = (200, 200, 200, 200, 200)
+PEOPLE = (302, 200, 200, 200, 200)
+# Of a request or vault of the organisation: who is elsewhere learns nothing.
+HERE = (302, 200, 404, 200, 200)
+GONE = (404, 404, 404, 404, 404)
+DENIED = (403, 403, 403, 403, 403)
+AWAY = (302, 302, 302, 302, 302)
+_VOTE = {"decision": "approve", "node_id": "x", "time": 0, "credential": {}}
+_VOTES = ("/vote", "/vote/options", "/freeze")
+BODIES = {"/code": {"code": "482913"}, "/freeze/options": {"decision": "approve"}} | dict.fromkeys(
+    _VOTES, _VOTE
+)
+# Statuses: nobody, reader, stranger, administrator, root.
+PAGES: dict[str, tuple[int, ...]] = {
+    "GET ": AWAY,
+    "GET account/": PEOPLE,
+    "GET account/login": ALL,
+    "POST account/login/options": ALL,
+    "POST account/login/passkey": (400, 400, 400, 400, 400),
+    # None is set up.
+    "GET account/provider": GONE,
+    "GET account/provider/back": GONE,
+    "POST account/provider/logout": GONE,
+    "GET account/recover": ALL,
+    "GET account/password": PEOPLE,
+    "POST account/password": (302, 403, 403, 403, 403),
+    "GET account/passkeys": PEOPLE,
+    "POST account/passkeys/options": (403, 200, 200, 200, 200),
+    "POST account/passkeys/register": (403, 400, 400, 400, 400),
+    "GET account/passkeys/<int:passkey_id>/credential": (302, 404, 404, 200, 404),
+    "POST account/passkeys/<int:passkey_id>/remove": (302, 404, 404, 302, 404),
+    "GET account/totp": PEOPLE,
+    "POST account/totp": (302, 400, 400, 400, 400),
+    "POST account/vaults/<id:vault_id>/freeze/options": (403, 404, 404, 404, 404),
+    "POST account/vaults/<id:vault_id>/freeze": (403, 404, 404, 404, 404),
+    # Readers have no vote, and this administrator owns no holder.
+    "POST account/requests/<id:request_id>/vote/options": (403, 404, 404, 403, 404),
+    "POST account/requests/<id:request_id>/vote": (403, 404, 404, 403, 404),
+    "POST account/requests/<id:request_id>/code": (403, 404, 404, 403, 404),
+    "GET account/requests/<id:request_id>/receipt": (403, 404, 404, 403, 404),
+    "GET admin/": PEOPLE,
+    "GET admin/inbox/": PEOPLE,
+    "GET admin/requests/": PEOPLE,
+    "GET admin/request/<id:request_id>/": HERE,
+    "GET admin/request/<id:request_id>/live/": HERE,
+    "GET admin/request/<id:request_id>/ceremony/": HERE,
+    "GET admin/request/<id:request_id>/ceremony/live/": HERE,
+    "GET admin/request/<id:request_id>/intent.json": HERE,
+    "GET admin/request/<id:request_id>/audit.json": HERE,
+    # It has signed no payment: tests/quorate/dashboard/forms/test_bitcoin_payments.py.
+    "GET admin/request/<id:request_id>/signed-<int:number>.<str:form>": (302, 404, 404, 404, 404),
+    "GET admin/vault/": PEOPLE,
+    "GET admin/vault/<id:vault_id>/": HERE,
+    "GET admin/vault/<id:vault_id>/group/<id:group_id>/": HERE,
+    # It has no key yet.
+    "GET admin/vault/<id:vault_id>/addresses.json": (302, 404, 404, 404, 404),
+    "GET admin/nodes/": PEOPLE,
+    "GET admin/states/": PEOPLE,
+    "GET admin/login/": AWAY,
+    "GET admin/logout/": (302, 307, 307, 307, 307),
+    "POST admin/password_change/": AWAY,
+    "POST admin/password_change/done/": AWAY,
+    "GET admin/jsi18n/": PEOPLE,
+    "GET admin/<app_label>/": (302, 404, 200, 200, 200),
+    "GET admin/<url>": (302, 404, 404, 404, 404),
+    "GET .well-known/quorate-response-key": ALL,
+    "GET docs/api": ALL,
+    "GET livez": ALL,
+    "GET readyz": ALL,
+    "GET metrics": ALL,
+    # Nodes and rooms: a browser's session counts for nothing.
+    "POST node/v1/enrol": (401, 401, 401, 401, 401),
+    "POST node/v1/anchor": (401, 401, 401, 401, 401),
+    "POST node/v1/freeze": (401, 401, 401, 401, 401),
+    "POST node/v1/history": (401, 401, 401, 401, 401),
+    "POST node/v1/introductions": (401, 401, 401, 401, 401),
+    "POST node/v1/items": (401, 401, 401, 401, 401),
+    "POST node/v1/peers": (401, 401, 401, 401, 401),
+    "POST node/v1/policies": (401, 401, 401, 401, 401),
+    "POST node/v1/stream": (401, 401, 401, 401, 401),
+    "POST node/v1/sync": (401, 401, 401, 401, 401),
+    "POST node/v1/wallets": (401, 401, 401, 401, 401),
+    "POST relay/v1/rooms": (401, 401, 401, 401, 401),
+    # Signed by a party of the room; and for whoever knows its id.
+    "POST relay/v1/rooms/<uuid:room_id>": (400, 400, 400, 400, 400),
+    "POST relay/v1/rooms/<uuid:room_id>/purpose": (404, 404, 404, 404, 404),
+    "GET relay/v1/health": ALL,
+    # Says in its body that the key is missing: tests/quorate/rpc/.
+    "POST rpc/<uuid:vault_id>/<int:chain_id>": ALL,
+    # As that API says it.
+    "GET v1/transit/keys/<str:name>": DENIED,
+    "POST v1/transit/sign/<str:name>": DENIED,
+    "POST v1/transit/sign/<str:name>/<str:hash_algorithm>": DENIED,
+    # Ends the sessions.
+    "POST account/logout": AWAY,
+}
+# Tables of rows, by app: which an organisation's administrators see, and which the site's alone.
+ORGANISATION = {
+    "audit": "auditrow",
+    "dashboard": "letter",
+    "tss": "approval ceremony erasure evidence freeze introduction message participant policystatement"
+    " provedset refusal reportedset requestevent setstatement sharebackup shareset signingresult"
+    " tssrequest voter",
+    "vaults": "apikey enrolmentcode group holder keysharegroup member node organisation project rootkey"
+    " vault",
+    "rpc": "asked rpckey",
+    "waas": "ceremony environment issuerkey shareset wallet",
+    "webhooks": "attempt delivery outboxevent webhookendpoint",
+}
+SITE = {
+    "audit": "auditcheckpoint checkpointwitness",
+    "auth": "user",
+    "vaults": "rowcount signedrequest",
+    "webhooks": "nodepresence",
+}
+
+
+def labels(tables: dict[str, str]) -> list[str]:
+    return [f"{app}.{name}" for app, names in tables.items() for name in names.split()]
+
+
+def paths() -> Iterator[str]:
+    """Yield the path of every page, except those that other tests cover.
+
+    These are the two APIs (test_scopes.py, tests/quorate/waas/test_endpoint_permissions.py), the forms
+    (tests/quorate/dashboard/forms/test_permissions.py) and the admin's model pages.
+    """
+    tables = tuple(f"admin/{model._meta.label_lower.replace('.', '/')}/" for model in admin.site._registry)
+    for path, _ in patterns(get_resolver()):
+        if not path.startswith(("v2/", "api/v0/", "admin/desk/", *tables)):
+            yield re.sub(r"\^?\(\?P(<\w+>)[^)]*\)(/?)\$$", r"\1\2", path)
+
+
+def test_no_page_is_without_an_entry() -> None:
+    assert {call.split(" ")[1] for call in PAGES} == set(paths())
+    tables = sorted(model._meta.label_lower for model in admin.site._registry)
+    assert sorted(labels(SITE) + labels(ORGANISATION)) == tables
+
+
+def browser(user: User) -> Client:
+    """Return the client of a user who has just logged in."""
+    client = Client()
+    client.force_login(user)
+    session = client.session
+    session["authenticated_at"] = int(time.time())
+    session.save()
+    return client
+
+
+def member(tenant: Tenant, username: str, role: str) -> User:
+    user = services.create_user(actor=ACTOR, username=username, password="a long password")
+    services.add_member(actor=ACTOR, organisation=tenant.organisation, user=user, role=role, name=username)
+    return user
+
+
+@pytest.fixture
+def people(tenant: Tenant, other: Tenant) -> dict[str, Client]:
+    root = User.objects.create(username="root", is_staff=True, is_superuser=True)
+    return {
+        "nobody": Client(),
+        "reader": browser(member(tenant, "reader", "auditor")),
+        "stranger": browser(member(other, "stranger", "admin")),
+        "administrator": browser(member(tenant, "administrator", "admin")),
+        "root": browser(root),
+    }
+
+
+def statuses(people: dict[str, Client], method: str, address: str) -> tuple[int, ...]:
+    body = next((BODIES[end] for end in BODIES if method != "GET" and address.endswith(end)), None)
+    options: dict[str, Any] = {"content_type": "application/json", "data": body} if body else {}
+    return tuple(getattr(each, method.lower())(address, **options).status_code for each in people.values())
+
+
+def test_pages(tenant: Tenant, people: dict[str, Client]) -> None:
+    ids = ids_of(tenant)
+    device = Authenticator().credential("key")
+    owner = User.objects.get(username="administrator")
+    passkey = Passkey.objects.create(user=owner, credential_id=device.id.hex(), credential=device.to_json())
+    values = {
+        "id:request_id": ids["tss_request_id"],
+        "id:vault_id": ids["vault_id"],
+        "id:group_id": ids["key_share_holder_group_id"],
+        "int:passkey_id": str(passkey.pk),
+        "uuid:room_id": "00000000-0000-4000-8000-000000000001",
+        "uuid:vault_id": ids["vault_id"],
+        "int:chain_id": "1",
+        "str:name": ids["vault_id"],
+        "str:hash_algorithm": "sha2-256",
+        "int:number": "1",
+        "str:form": "psbt",
+        "app_label": "vaults",
+        "url": "nowhere",
+    }
+    wrong = {}
+    for call, expected in PAGES.items():
+        method, path = call.split(" ")
+        address = re.sub(r"<([\w:]+)>", lambda match: values[match[1]], f"/{path}")
+        found = statuses(people, method, address)
+        if found != expected:
+            wrong[call] = found
+    assert wrong == {}
+
+
+def test_tables(tenant: Tenant, people: dict[str, Client], rf: RequestFactory) -> None:
+    ids_of(tenant)
+    request = rf.get("/")
+    request.user = User.objects.get(username="administrator")
+    rows = 0
+    for model, table in admin.site._registry.items():
+        name = model._meta.label_lower
+        own = name in labels(ORGANISATION)
+        page = f"admin:{name.replace('.', '_')}"
+        seen = statuses(people, "GET", reverse(f"{page}_changelist"))
+        assert seen == ((302, 403, 200, 200, 200) if own else (302, 403, 403, 403, 200)), name
+        row = table.get_queryset(request).first() if own else model._default_manager.first()
+        if row is None:
+            continue
+        rows += 1
+        # The framework leads away from a row that is not there, and so from one of somebody else.
+        seen = statuses(people, "GET", reverse(f"{page}_change", args=[row.pk]))
+        assert seen == ((302, 403, 302, 200, 200) if own else (302, 403, 403, 403, 200)), name
+        seen = statuses(people, "GET", reverse(f"{page}_history", args=[row.pk]))
+        assert seen == ((302, 302, 302, 200, 200) if own else (302, 302, 302, 302, 200)), name
+    assert rows >= 15

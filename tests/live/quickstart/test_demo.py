@@ -1,0 +1,312 @@
+"""bin/quickstart as a user runs it: the first run, a second run, stopping it, and failures."""
+
+import json
+import os
+import re
+import shlex
+import signal
+import stat
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlencode
+from urllib.request import HTTPCookieProcessor, Request, build_opener
+
+import psutil
+import pytest
+from embit.bip32 import HDKey
+
+from quickstart.nodes import DemoNode
+from quickstart.processes import ROOT
+from quickstart.recovery import reveal
+from quickstart.state_file import Record
+from tests.live import sdk_runner
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+
+COMMAND = str(ROOT / "bin" / "quickstart")
+
+
+def environment() -> dict[str, str]:
+    """A plain user's environment: the demo must not see the test run's databases."""
+    return {name: value for name, value in os.environ.items() if name not in ("DATABASE_URL", "REDIS_URL")}
+
+
+def run(state: Path, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    command = [COMMAND, "--exit", "--state", str(state), *arguments]
+    return subprocess.run(
+        command, env=environment(), capture_output=True, text=True, timeout=500, check=False
+    )
+
+
+def record(state: Path) -> dict[str, Any]:
+    content: dict[str, Any] = json.loads((state / "quickstart.json").read_text())
+    return content
+
+
+@pytest.fixture(scope="module")
+def finished(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
+    """The state directory and the output of the one demo that runs to its end."""
+    state = tmp_path_factory.mktemp("quickstart") / "state"
+    done = run(state, "--port", "0")
+    assert done.returncode == 0, done.stdout + done.stderr
+    return state, done.stdout
+
+
+@dataclass(frozen=True)
+class SecondRun:
+    """A second run on the finished state that keeps running. `before` is the state file at its start."""
+
+    process: "subprocess.Popen[str]"
+    output: list[str]
+    before: dict[str, Any]
+
+
+@pytest.fixture(scope="module")
+def second(finished: tuple[Path, str]) -> Iterator[SecondRun]:
+    before = record(finished[0])
+    with staying_up(finished[0]) as process:
+        yield SecondRun(process, read_until(process, "Running until Ctrl-C"), before)
+
+
+def test_first_run_tells_the_whole_story(finished: tuple[Path, str]) -> None:
+    state, output = finished
+    data = record(state)
+    assert data["done"] is True
+    assert data["demo_seconds"] > 0
+    assert data["base_url"].endswith("/v2")
+    assert data["admin_url"].startswith("http://localhost:")
+    assert len(data["nodes"]) == 5
+    for entry in data["nodes"]:
+        assert entry["tss_node_id"].startswith("quo")
+        # The lost node's state is gone for good.
+        assert Path(entry["state_dir"]).is_dir() == (entry["name"] != data["lost_node"])
+    assert len(bytes.fromhex(data["api_secret"])) == 32
+    assert [(result["type"], result["status"]) for result in data["results"]] == [
+        ("KeyGen", "Success"),
+        ("KeyGenFromKeyGroup", "Success"),
+        ("KeyGenFromKeyGroup", "Success"),
+        ("Recovery", "Success"),
+        ("Refresh", "Success"),
+        ("Sign", "Success"),
+        ("Sign", "Success"),
+    ]
+    assert "Verified under the key 0" in output
+    assert "Sign: Pay 12,500 USDC to payroll (0x5290" in output
+    assert "alice's node refuses: no rule in policy.toml allows 25,000 USDC to payroll (0x5290" in output
+    keys = {entry["curve"]: entry["root_pubkey"] for entry in data["results"][0]["root_pubkeys"]}
+    assert set(keys) == {"SECP256K1", "ED25519"}
+    for result in data["results"]:
+        assert {entry["curve"]: entry["root_pubkey"] for entry in result["root_pubkeys"]} == keys
+    assert all(key in output for key in keys.values())
+    # Readable by an independent BIP32 library, which derives a child of it.
+    parsed = HDKey.from_string(keys["SECP256K1"])
+    assert (parsed.depth, parsed.child_number, parsed.fingerprint) == (0, 0, b"\x00" * 4)
+    assert parsed.derive("m/0/1").to_base58().startswith("xpub")
+
+
+def test_nodes_hold_what_the_story_says(finished: tuple[Path, str]) -> None:
+    state, _ = finished
+    data = record(state)
+    epochs = {}
+    for entry in data["nodes"]:
+        if entry["name"] != data["lost_node"]:
+            node = DemoNode(entry["name"], Path(entry["state_dir"]))
+            epochs[entry["name"]] = {key["group_id"]: key["epoch"] for key in node.held_keys()}
+    main, signing, recovery = (data[f"{name}_group_id"] for name in ("main", "signing", "recovery"))
+    assert epochs == {
+        "alice": {main: 3, signing: 1},
+        "carol": {main: 3, recovery: 1},
+        "dave": {main: 3},
+        "erin": {recovery: 1},
+    }
+
+
+def test_d04_its_backups_give_the_key_that_it_showed(finished: tuple[Path, str]) -> None:
+    """By the command that it prints, without the node, the site or a package."""
+    state, output = finished
+    data = record(state)
+    keys = {entry["curve"]: entry["root_pubkey"] for entry in data["results"][0]["root_pubkeys"]}
+    assert "Recovery drill" in output
+    assert all(stat.S_IMODE(path.stat().st_mode) == 0o600 for path in (state / "backups").iterdir())
+    command = [sys.executable, "-S", *reveal(Record(state / "quickstart.json")).split()[1:]]
+    done = subprocess.run(command, cwd=state, env={}, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    xprv = re.search(r"\bxprv +(\S+)", done.stdout)
+    assert xprv is not None
+    assert HDKey.from_string(xprv[1]).to_public().to_base58() == keys["SECP256K1"]
+
+
+@pytest.mark.story
+def test_the_wallet_is_refreshed_as_printed(second: SecondRun) -> None:
+    refresh, party, backup = [
+        line.split("]", 1)[1].strip()
+        for line in second.output
+        if "curl --request" in line or "wallet-party" in line
+    ]
+    waas = second.before["waas"]
+    assert waas["base_url"].endswith("/api/v0")
+    room = shell(refresh)
+    assert (room["walletId"], room["newServerKeygenIds"]) == (waas["wallet_id"], [])
+    early = shell(backup.replace("NEW_SHARE_SET_ID", room["shareSetId"]))
+    assert early["code"] == "wallet_not_active"
+    assert [each.replace("{room_id}", "ROOM_ID") for each in waas["client_party_command"]] == shlex.split(
+        party
+    )
+    assert shell(party.replace("ROOM_ID", room["roomId"]))["operation"] == "refresh"
+    done = shell(backup.replace("NEW_SHARE_SET_ID", room["shareSetId"]))
+    assert (done["walletActive"], done["shareSetId"]) == (True, room["shareSetId"])
+
+
+def shell(command: str) -> Any:
+    """Run a command that the demo printed, from the checkout, and return its output."""
+    done = subprocess.run(  # noqa: S602
+        command, shell=True, cwd=ROOT, env=environment(), capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout)
+
+
+def test_record_is_private(finished: tuple[Path, str]) -> None:
+    state, _ = finished
+    assert stat.S_IMODE((state / "quickstart.json").stat().st_mode) == 0o600
+    assert stat.S_IMODE(state.stat().st_mode) == 0o700
+
+
+def test_demo_policy_is_announced(finished: tuple[Path, str]) -> None:
+    assert "DEMO POLICY" in finished[1]
+
+
+@pytest.mark.story
+def test_second_run_adds_nothing(finished: tuple[Path, str], second: SecondRun) -> None:
+    before, after = second.before, record(finished[0])
+    for name in ("results", "vault_id", "main_group_id", "service_node_id", "api_secret", "demo_seconds"):
+        assert after[name] == before[name]
+    assert [entry["tss_node_id"] for entry in after["nodes"]] == [
+        entry["tss_node_id"] for entry in before["nodes"]
+    ]
+    assert any("nothing is added" in line for line in second.output)
+
+
+@pytest.mark.story
+def test_the_printed_way_into_the_admin_works(finished: tuple[Path, str], second: SecondRun) -> None:
+    code = re.search(r"/account/recover#(\S+)", "".join(second.output))
+    assert code is not None
+    data = record(finished[0])
+    origin = data["admin_url"].removesuffix("/admin/")
+    browser = build_opener(HTTPCookieProcessor())
+    page = browser.open(data["recover_url"], timeout=10).read().decode()
+    token = re.search(r'name="csrfmiddlewaretoken" value="([^"]+)"', page)
+    assert token is not None
+    form = {"csrfmiddlewaretoken": token[1], "code": code[1], "password": "a long and new password"}
+    browser.open(Request(data["recover_url"], urlencode(form).encode(), {"Origin": origin}), timeout=10)
+    home = browser.open(data["admin_url"], timeout=10).read()
+    assert b"Waiting for you" in home
+    requests = browser.open(f"{data['admin_url']}tss/tssrequest/", timeout=10).read().decode()
+    assert data["results"][0]["tss_request_id"] in requests
+
+
+@pytest.mark.story
+def test_cobos_sdk_alone_takes_a_new_vault_to_its_recovery(
+    finished: tuple[Path, str], second: SecondRun
+) -> None:
+    data = record(finished[0])
+    parameters = {
+        "host": data["base_url"],
+        "secret": data["api_secret"],
+        "response_key": data["response_public_key"],
+        "nodes": {each["name"]: each["tss_node_id"] for each in data["nodes"]}
+        | {"service": data["service_node_id"]},
+    }
+    results = sdk_runner.run(sdk_runner.python_sdk(sdk_runner.NEWEST, "new_vault"), parameters).results
+    for step in ("key_gen", "signing_key", "recovery_key", "recovered"):
+        assert results[f"{step}_end"]["status"] == "Success"
+    dave = DemoNode("dave", finished[0] / "nodes" / "dave")
+    held = dave.root_public_keys(results["new_main"]["key_share_holder_group_id"], 1)
+    assert held == sdk_runner.root_keys(results["vault_at_the_end"])
+    said = read_until(second.process, "dave pinned the anchor")[-1]
+    assert f"{results['vault']['vault_id']}, taken from alice's own store" in said
+
+
+@pytest.mark.story
+def test_a_failed_process_is_reported_with_its_log(finished: tuple[Path, str], second: SecondRun) -> None:
+    """The end of the second run."""
+    psutil.Process(record(finished[0])["site_pid"]).kill()
+    assert second.process.wait(30) == 1
+    assert second.process.stdout is not None
+    assert "site ended" in second.process.stdout.read()
+
+
+@contextmanager
+def staying_up(
+    state: Path, *arguments: str, ignore_interrupts: bool = False
+) -> Iterator["subprocess.Popen[str]"]:
+    def prepare() -> None:
+        if ignore_interrupts:
+            signal.signal(signal.SIGINT, signal.SIG_IGN)
+
+    process = subprocess.Popen(
+        [COMMAND, "--state", str(state), *arguments],
+        env=environment(),
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        preexec_fn=prepare,
+    )
+    try:
+        yield process
+    finally:
+        if process.poll() is None:
+            process.kill()
+        process.wait()
+
+
+def read_until(process: "subprocess.Popen[str]", text: str) -> list[str]:
+    assert process.stdout is not None
+    lines = []
+    for line in process.stdout:
+        lines.append(line)
+        if text in line:
+            return lines
+    raise AssertionError("".join(lines))
+
+
+def family(process: "subprocess.Popen[str]") -> list[psutil.Process]:
+    return psutil.Process(process.pid).children(recursive=True)
+
+
+def family_at_work(process: "subprocess.Popen[str]") -> list[psutil.Process]:
+    """The demo's children once it has started all of them."""
+    read_until(process, "nothing is added")
+    children = psutil.Process(process.pid).children(recursive=True)
+    assert len(children) >= 6
+    return children
+
+
+@pytest.mark.story
+@pytest.mark.parametrize(
+    ("number", "ignore_interrupts"),
+    [(signal.SIGTERM, False), (signal.SIGINT, False), (signal.SIGINT, True)],
+)
+def test_signals_stop_every_child(
+    finished: tuple[Path, str], number: signal.Signals, ignore_interrupts: bool
+) -> None:
+    with staying_up(finished[0], ignore_interrupts=ignore_interrupts) as process:
+        children = family_at_work(process)
+        process.send_signal(number)
+        assert process.wait(30) == 0
+        _gone, alive = psutil.wait_procs(children, timeout=5)
+        assert not alive
+
+
+@pytest.mark.story
+def test_kill_9_leaves_no_child(finished: tuple[Path, str]) -> None:
+    with staying_up(finished[0]) as process:
+        children = family_at_work(process)
+        process.kill()
+        _gone, alive = psutil.wait_procs(children, timeout=10)
+        assert not alive

@@ -1,0 +1,62 @@
+"""From an empty machine to a key, by running the numbered commands of docs/operations.md in order."""
+
+import json
+import re
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from quickstart.processes import ROOT
+from tests.live.setup.documented_commands import LIMIT, command, numbered
+
+HOLDERS = ("alice", "bob", "carol")
+
+
+def test_every_command_is_counted():
+    numbers = [number for uses in numbered().values() for number in uses]
+    assert numbers == list(range(1, len(numbers) + 1))
+    assert len(numbers) <= LIMIT
+    for words, uses in numbered().items():
+        assert len(uses) == (len(HOLDERS) if "signer" in words else 1), words
+
+
+@pytest.mark.story
+def test_three_holders_make_a_key(machine, printed):
+    homes = {name: {"HOME": str(machine.folder / name)} for name in HOLDERS}
+
+    def join(name):
+        (code,) = re.findall(rf"^{name}: +quorate-signer join {machine.url} (\w+) --start$", printed, re.M)
+        return machine.run(command("quorate-signer join", machine).replace("CODE", code), **homes[name])
+
+    def pin(name):
+        others = [other for other in HOLDERS if other != name]
+        shown = machine.run(
+            command("quorate-signer pin", machine), typed="y\ny\ntelephone, 12 words\n", **homes[name]
+        )
+        for other in others:
+            # What a person compares: the words at this node with those that the other node printed itself.
+            (words,) = re.findall(rf"^{other}, .*:\n +(.+)$", shown, re.M)
+            assert len(words.split()) == 12
+            assert words.split() == re.search(r"words +((\w+ *){12})", joined[other])[1].split()
+
+    def approve(name):
+        return machine.run(command("quorate-signer approve", machine), typed="y\n", **homes[name])
+
+    with machine.proxy("caddy"), ThreadPoolExecutor(len(HOLDERS)) as at_once:
+        joined = dict(zip(HOLDERS, at_once.map(join, HOLDERS), strict=True))
+        for name in HOLDERS:
+            machine.start_node(name, homes[name])
+        list(at_once.map(pin, HOLDERS))
+        ask = command("create_key", machine)
+        asked = json.loads(machine.run(ask))
+        assert asked["state"] == "AwaitingApproval"
+        list(at_once.map(approve, HOLDERS))
+        machine.wait_for(lambda: json.loads(machine.run(ask))["state"] == "Succeeded", "the key")
+        keys = [json.loads(machine.run(f"{ROOT}/bin/signer keys --json", **homes[name])) for name in HOLDERS]
+    # The proxy holds no node's stream back.
+    logs = [machine.processes.children[f"node-{name}"].log.read_text() for name in HOLDERS]
+    assert all("event=started" in each and "event=no_stream" not in each for each in logs)
+    roots = [{root["xpub"] for key in held for root in key["root_keys"]} for held in keys]
+    assert len(roots[0]) == 2
+    assert roots[0] == roots[1] == roots[2]
+    assert {key["vault_id"] for held in keys for key in held} == {asked["vault_id"]}

@@ -1,0 +1,23 @@
+"""A second `quorate setup` on a running coordinator preserves what exists and creates nothing twice."""
+
+import re
+
+import pytest
+
+from tests.live.setup.documented_commands import command
+
+
+@pytest.mark.story
+def test_a_second_run_changes_nothing(machine, printed):
+    settings = machine.environment_file.read_bytes()
+    codes = re.findall(r"quorate-signer join \S+ (\w+) --start$", printed, re.M)
+    assert len(codes) == 3
+    rows = machine.manage("audit verify")["rows"]
+    again = machine.run(command("quorate setup", machine))
+    assert machine.environment_file.read_bytes() == settings
+    assert "processes   run; a job went through Redis" in again
+    # The administrator has not been in yet and gets another way in: one row. No key and no code is made.
+    assert "/account/recover" in again
+    assert machine.manage("audit verify")["rows"] == rows + 1
+    assert "quorate-signer join" not in again
+    assert "secret key" not in again

@@ -1,0 +1,130 @@
+"""Backups of real nodes through their operators' commands, up to recovering a key from the backups alone."""
+
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+from embit.bip32 import HDKey
+
+from quickstart.nodes import NodeError, in_parallel
+from quickstart.processes import ROOT
+from tests.live import secret_search
+from tests.live.secret_search import Search
+from tests.live.stack import Stack
+from tests.live.test_key_lifecycle import all_hold, root_keys, succeeded
+
+pytestmark = [pytest.mark.story, pytest.mark.slow, pytest.mark.timeout(600)]
+
+MAIN = ["alice", "bob", "carol"]
+PROGRAMS = ("quorate_recover.py", "quorate_verify.py")
+
+
+def back_up(stack: Stack, names: list[str], age: str) -> list[Path]:
+    folder = stack.folder / "backups"
+    folder.mkdir(exist_ok=True)
+    files = [folder / f"{name}.{age}" for name in names]
+    in_parallel(lambda file: stack.nodes[file.stem].back_up(file), files)
+    return files
+
+
+def backups_shown(stack: Stack, vault_id: str) -> dict[str, Any]:
+    shown: dict[str, Any] = stack.api.get(f"/vaults/{vault_id}/backups")
+    return shown
+
+
+def restore(stack: Stack, name: str, file: Path) -> None:
+    """Restore the node from the backup file, as after the loss of its machine."""
+    node = stack.nodes[name]
+    shutil.rmtree(node.folder)
+    node.key_file.unlink()
+    node.call("restore", str(file), "--backup-password-file", str(password_of(file)))
+    stack.restart(f"node-{name}")
+
+
+def password_of(file: Path) -> Path:
+    return file.with_suffix(".password")
+
+
+def recover(folder: Path, act: str, files: list[Path]) -> "subprocess.CompletedProcess[str]":
+    """Recover on another machine that has only the files, their passwords, two scripts and plain Python."""
+    folder.mkdir()
+    for path in (*files, *(ROOT / "verifier" / name for name in PROGRAMS)):
+        shutil.copy(path, folder)
+    (folder / "passwords").write_text("".join(password_of(file).read_text() for file in files))
+    command = [sys.executable, "-E", "-S", "-s", PROGRAMS[0], act, *(file.name for file in files)]
+    return subprocess.run(
+        [*command, "--passwords", "passwords"],
+        cwd=folder,
+        env={},
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def test_d04_backups_outlive_everything(tmp_path_factory: pytest.TempPathFactory) -> None:
+    stack = Stack(tmp_path_factory.mktemp("stack"))
+    try:
+        stack.start()
+        vault_id, main = stack.main_key("to be lost", MAIN)
+        keys = root_keys(stack, vault_id)
+        (old_bob,) = back_up(stack, ["bob"], "old")
+        succeeded(stack, vault_id, stack.native(vault_id, "Refresh", main))
+        all_hold(stack, main, MAIN, 2)
+
+        # Yesterday's backup: the site shows the node what it lacks. Its operator approves the next Refresh,
+        # in which the others deal, and that heals it.
+        stack.kill("node-bob")
+        restore(stack, "bob", old_bob)
+        bob = stack.nodes["bob"]
+        stack.wait_for(lambda: "rolled_back" in bob.call("quarantine", "list"), "bob's quarantine")
+        request_id = stack.native(vault_id, "Refresh", main)
+        stack.wait_for(lambda: request_id in bob.call("requests"), "bob to hear of the request")
+        bob.call("approve", request_id, "--yes")
+        succeeded(stack, vault_id, request_id)
+        all_hold(stack, main, MAIN, 3)
+        assert bob.call("quarantine", "list") == ""
+        with pytest.raises(NodeError, match="backup_superseded"):
+            bob.call("backup", "drill", str(old_bob), "--backup-password-file", str(password_of(old_bob)))
+
+        # New backups of t holders: the site says that this would be enough.
+        assert not backups_shown(stack, vault_id)["recoverable"]
+        files = back_up(stack, ["alice", "bob"], "new")
+        stack.wait_for(
+            lambda: backups_shown(stack, vault_id)["recoverable"], "the site to hear of the backups"
+        )
+        known: dict[str, bytes] = {}
+        for name in MAIN:
+            known |= secret_search.long_term_secrets(stack.nodes[name])
+        logs = list(secret_search.logs(stack))
+        left = [path.name for name in MAIN for path in stack.nodes[name].folder.glob("drill-*")]
+    finally:
+        stack.stop()
+    assert left == []
+    shutil.rmtree(stack.folder / "nodes")
+
+    # Site, nodes and databases are gone. Two files and their passwords are left.
+    elsewhere = tmp_path_factory.mktemp("elsewhere")
+    proved = recover(elsewhere / "verify", "verify", files)
+    assert proved.returncode == 0, proved.stdout + proved.stderr
+    revealed = recover(elsewhere / "reveal", "reveal", files)
+    printed = dict(line.strip().rsplit(maxsplit=1) for line in revealed.stdout.splitlines() if "xprv" in line)
+    root = HDKey.from_string(printed["xprv"])
+    assert root.to_public().to_base58() == keys["SECP256K1"]
+    assert keys["ED25519"] in revealed.stdout
+
+    too_few = recover(elsewhere / "too few", "reveal", files[:1])
+    assert (too_few.returncode, "1 more needed" in too_few.stdout) == (1, True)
+    mixed = recover(elsewhere / "mixed", "reveal", [files[0], old_bob])
+    assert (mixed.returncode, "bob.old: holds a share of epoch 1" in mixed.stdout) == (1, True)
+
+    # No secret is in a log, in what `verify` prints, or readable in a backup.
+    search = Search({**known, "root": root.key.secret})
+    places = [("verify", proved.stdout.encode()), *((file.name, file.read_bytes()) for file in files)]
+    assert search.find([*logs, *places]) == set()
+    assert search.find([("reveal", revealed.stdout.encode())]) >= {("root", "reveal")}
+    assert json.loads(files[0].read_bytes().splitlines()[1])["sets"][0]["vault_id"] == vault_id

@@ -1,0 +1,146 @@
+"""A coordinator and a wallet signer in real processes, on the embedded settings."""
+
+import json
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import urllib3
+
+from quickstart.nodes import DemoNode
+from quickstart.processes import ROOT, Processes, python
+from quickstart.wallets import OPERATIONS, User, WalletService
+from signers.rooms.key_store import Keys
+from signers.rooms.relay_client import HttpRelay
+from signers.store.database import PerThread, open_database
+from signers.store.encryption import DataKey
+from signers.store.schema import bring_forward
+from signers.wallets.device import Device, Outcome, Wish
+from tests.live.stack import pause
+from tests.services.server import free_port
+from wire.wallet_order import DOMAIN
+
+_PATIENCE_S = 60.0
+
+
+class WalletSite:
+    """The processes of the coordinator and the wallet signer. Call `start()` first and `stop()` last."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.port = free_port()
+        self.url = f"http://127.0.0.1:{self.port}"
+        self.processes = Processes(folder / "logs")
+        self._starter = ThreadPoolExecutor(1)
+        self._environment = {
+            "DJANGO_SETTINGS_MODULE": "config.settings.embedded",
+            "QUORATE_STATE": str(folder / "site"),
+        }
+
+    def start(self) -> None:
+        setup = self._run(python("-m", "quickstart.site_setup"))
+        command = python("-m", "uvicorn", "config.asgi:application", "--port", str(self.port))
+        options = ("--host", "127.0.0.1", "--no-access-log", "--timeout-graceful-shutdown", "2")
+        self.processes.start("site", (*command, *options), self._environment)
+        self.wait_for(self._answers, "the site")
+        service = WalletService(DemoNode("wallets", self.folder / "wallets"), self.processes, self.manage)
+        operations = (*OPERATIONS, "import", "export")
+        self.environment_id, self.token = service.create(self.url, setup, operations)
+        service.start(self.url)
+
+    def stop(self) -> None:
+        self.processes.stop()
+        self._starter.shutdown()
+
+    def user(self, name: str = "phone") -> User:
+        """Return the demo's user on the device `name`."""
+        return User(f"{self.url}/api/v0", self.environment_id, self.token, self.folder / name)
+
+    def manage(self, *arguments: str) -> Any:
+        return self._run(python("manage.py", *arguments))
+
+    def kill(self, name: str) -> None:
+        """Send SIGKILL to the process."""
+        child = self.processes.children[name]
+        os.killpg(child.pid, signal.SIGKILL)
+        child.process.wait(10)
+
+    def restart(self, name: str) -> None:
+        # Use a long-lived thread, because the kernel ends a child when the thread that started it exits.
+        self._starter.submit(self.processes.restart, name).result()
+        self.wait_for(self._answers, "the site")
+
+    def wait_for(self, probe: Callable[[], Any], what: str) -> Any:
+        began = time.monotonic()
+        while (waited := time.monotonic() - began) < _PATIENCE_S:
+            if value := probe():
+                return value
+            time.sleep(pause(waited))
+        logs = "\n".join(f"--- {each.name}\n{each.log_tail()}" for each in self.processes.children.values())
+        raise AssertionError(f"waited {_PATIENCE_S} s for {what}\n{logs}")
+
+    def _answers(self) -> bool:
+        try:
+            return urllib3.request("GET", f"{self.url}/livez", retries=False, timeout=2).status == 200
+        except urllib3.exceptions.HTTPError:
+            return False
+
+    def _run(self, command: Sequence[str]) -> Any:
+        environment = {**os.environ, **self._environment}
+        done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+
+@contextmanager
+def wallet_site(folder: Path) -> Iterator[WalletSite]:
+    site = WalletSite(folder)
+    try:
+        site.start()
+        yield site
+    finally:
+        site.stop()
+
+
+class Phone:
+    """An in-process device of the demo's user. `restart` keeps only the state that survives a crash."""
+
+    def __init__(self, site: WalletSite, name: str = "phone", patience_s: float = 60) -> None:
+        self.user, self._folder, self._patience_s = site.user(name), site.folder / "phones" / name, patience_s
+        self._site = site
+        self._data_key = DataKey(bytes(32))
+        self.restart()
+
+    def restart(self, relay: HttpRelay | None = None) -> None:
+        database = PerThread(lambda: open_database(self._folder))
+        bring_forward(database)
+        self.keys = Keys(database, self._data_key, domain=DOMAIN, holder=self._folder.name)
+        self.device = Device(self.keys, relay or HttpRelay(self._site.url), self._patience_s)
+
+    def create(self, chain: str, shares: int = 1, **options: Any) -> str:
+        """Create a wallet with an active share set and return its id."""
+        asked = {"chain": chain, "clientKeygenIds": self.device.new_parties(shares), **options}
+        return self.finish(self.user.call("create", asked))
+
+    def refresh(self, wallet_id: str) -> str:
+        return self.finish(self.user.call(f"{wallet_id}/refresh"))
+
+    def finish(self, room: Any, wish: Wish = Wish()) -> str:  # noqa: B008 - immutable
+        """Take part in the room's ceremony, activate the new share set, and return the wallet id."""
+        self.device.join(room["roomId"], wish)
+        self.activate(room)
+        return str(room["walletId"])
+
+    def activate(self, room: Any) -> Any:
+        backup = {"shareSetId": room["shareSetId"], "locations": []}
+        return self.user.call(f"{room['walletId']}/keyShares/backup/locations", backup)
+
+    def sign(self, wallet_id: str, message: str = "hello", **options: Any) -> Outcome:
+        room = self.user.call(f"{wallet_id}/signMessage", {"message": message, **options})
+        return self.device.join(room["roomId"], Wish(message, bool(options.get("isFormatted"))))

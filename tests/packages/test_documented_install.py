@@ -1,0 +1,44 @@
+"""Tests of the installation commands that docs/operations.md gives for the coordinator and the key share
+holders.
+"""
+
+import re
+import subprocess
+
+import pytest
+
+import product
+from tests.live.setup.documented_commands import numbered
+from tests.packages.building import ROOT, plain_environment, run
+from tests.services import programs
+
+pytestmark = [pytest.mark.campaign, pytest.mark.timeout(1200)]
+
+
+def installed(program, folder):
+    """Run the documented installation line, and return the command that it installs."""
+    lines = [line for line in numbered() if "pipx install" in line]
+    (line,) = [each for each in lines if ("signers" in each) == (program == "quorate-signer")]
+    programs.pipx()
+    run("git", "clone", "--quiet", ROOT, folder / "clone")
+    # pipx takes no address without a host.
+    line = re.sub(r"git\+https://[\w./-]+\.git", f"git+file://localhost{folder}/clone", line)
+    line = re.sub(r"PIPX_\w+=\S+ ", "", line)
+    run("sh", "-c", line, cwd=folder, PIPX_HOME=str(folder / "pipx"), PIPX_BIN_DIR=str(folder / "bin"))
+    assert [path.name for path in (folder / "bin").iterdir()] == [program]
+    return folder / "bin" / program
+
+
+def test_a_site_has_its_command(tmp_path):
+    assert product.VERSION in run(installed("quorate", tmp_path), "--version")
+
+
+def test_a_holder_has_the_command_and_can_add_the_nodes_api(tmp_path):
+    signer = installed("quorate-signer", tmp_path)
+    assert product.VERSION in run(signer, "--version")
+    told = subprocess.run(
+        [signer, "api"], env=plain_environment(), capture_output=True, text=True, check=False
+    )
+    assert told.returncode == 1
+    run("sh", "-c", told.stderr.partition("needs more packages: ")[2])
+    assert "serve" in run(signer, "api", "--help")

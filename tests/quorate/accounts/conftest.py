@@ -1,0 +1,108 @@
+"""Fixtures for account tests: a user who owns a node, has a passkey on its card and is logged in."""
+
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+from django.contrib.auth.models import User
+from django.test import Client
+from pytest_django import Settings
+
+from quorate.accounts.models import Passkey
+from quorate.accounts.services import recovery
+from quorate.audit import throttle
+from tests.fixture_cache import standing
+from tests.quorate.accounts.authenticator import ORIGIN, RP_ID, Authenticator
+from tests.tss.request_helpers import member, own
+from tests.tss.simulation import SYSTEM, Signer, Site
+from vaults.models import Member
+
+PASSWORD = "a long enough password"
+
+
+@dataclass
+class Person:
+    """A member with a passkey and a test client that enforces CSRF tokens."""
+
+    member: Member
+    device: Authenticator
+    client: Client
+
+    @property
+    def user(self) -> User:
+        return User.objects.get(pk=self.member.user_id)
+
+    def token(self) -> str:
+        """Return the CSRF token of this client."""
+        if "csrftoken" not in self.client.cookies:
+            self.client.get("/account/login")
+        return self.client.cookies["csrftoken"].value
+
+    def call(self, url: str, body: object, **headers: str) -> tuple[int, dict[str, Any]]:
+        """Send a JSON request as the pages' scripts do, and return the status and the body."""
+        sent = {"X-CSRFToken": self.token(), **headers}
+        response = self.client.post(url, body, content_type="application/json", headers=sent)
+        return response.status_code, response.json()
+
+    def log_in(self, **changes: Any) -> tuple[int, dict[str, Any]]:
+        _, options = self.call("/account/login/options", {})
+        return self.call("/account/login/passkey", {"credential": self.device.get(options, **changes)})
+
+    def register(
+        self, device: Authenticator, label: str = "blue key", **changes: Any
+    ) -> tuple[int, dict[str, Any]]:
+        _, options = self.call("/account/passkeys/options", {})
+        body = {"label": label, "credential": device.register(options, **changes)}
+        return self.call("/account/passkeys/register", body)
+
+
+def enter(site: Site, name: str, holder: Signer | None = None, role: str = "approver") -> Person:
+    """Create a user and log them in with a recovery code."""
+    person = Person(member(site, name, role), Authenticator(), Client(enforce_csrf_checks=True))
+    if holder is not None:
+        own(person.member, holder)
+    code = recovery.make_code(actor=SYSTEM, user=person.user)
+    form = {"code": code, "password": PASSWORD, "csrfmiddlewaretoken": person.token()}
+    assert person.client.post("/account/recover", form).status_code == 302
+    return person
+
+
+@pytest.fixture(autouse=True)
+def _a_known_site(settings: Settings) -> None:
+    """Use the authenticator's origin, and reset throttling and rate limits, which outlive a test."""
+    settings.WEBAUTHN_RP_ID, settings.WEBAUTHN_ORIGINS = RP_ID, [ORIGIN]
+    settings.QUORATE = settings.QUORATE | {"PAGE_RATE": 0}
+    throttle.forget()
+
+
+def _site() -> tuple[Site, Member | None, Authenticator]:
+    return Site.make(), None, Authenticator()
+
+
+def _site_of_alice() -> tuple[Site, Member, Authenticator]:
+    site = Site.make()
+    person = enter(site, "alice", site.signers[0])
+    status, answer = person.register(person.device)
+    assert status == 200, answer
+    stored = Passkey.objects.get()
+    assert stored.credential == person.device.credential("blue key").to_json()
+    site.signers[0].new_card("passkey", person.device, "blue key")
+    return site, person.member, person.device
+
+
+@pytest.fixture
+def _made(db: None, request: pytest.FixtureRequest) -> tuple[Site, Member | None, Authenticator]:
+    return standing(_site_of_alice if "alice" in request.fixturenames else _site)
+
+
+@pytest.fixture
+def site(_made: tuple[Site, Member | None, Authenticator]) -> Site:
+    return _made[0]
+
+
+@pytest.fixture
+def alice(_made: tuple[Site, Member, Authenticator]) -> Person:
+    """The owner of Holder A, whose votes need her passkey. She is logged in with that passkey."""
+    person = Person(_made[1], _made[2], Client(enforce_csrf_checks=True))
+    assert person.log_in()[0] == 200
+    return person

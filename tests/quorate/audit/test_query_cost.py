@@ -1,0 +1,28 @@
+"""Reading the audit events of one request costs the same however long the log is."""
+
+import pytest
+from django.db import connection
+
+from quorate.audit.models import AuditRow
+from quorate.dashboard import selectors
+from tests.tss.simulation import Site
+from tests.tss.test_query_cost import analyse
+
+pytestmark = pytest.mark.django_db
+
+
+def test_a_requests_rows_are_found_by_index(site: Site) -> None:
+    request = site.request()
+    row = AuditRow.objects.latest("sequence")
+    with connection.cursor() as cursor:
+        cursor.execute(
+            "INSERT INTO audit_auditrow (sequence, time, organisation_id, actor, act, subject, detail, "
+            "previous_hash, hash) SELECT 1000 + n, time, organisation_id, actor, act, 'thing:' || n, detail, "
+            "previous_hash, md5(n::text) FROM audit_auditrow, generate_series(1, 3000) AS n "
+            "WHERE sequence = %s",
+            [row.sequence],
+        )
+    analyse()
+    found = selectors.audit_rows(request)
+    assert "audit_by_subject" in found.explain()
+    assert found[0].act == "tss_request.created"

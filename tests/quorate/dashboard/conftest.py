@@ -1,0 +1,47 @@
+"""Fixtures for dashboard tests: an organisation, and test clients of its users."""
+
+import pytest
+from django.conf import LazySettings
+from django.contrib.auth.models import User
+from django.test import Client as Browser
+
+from quorate.audit import throttle
+from tests.tss.conftest import keyed, recovery_group, site_for
+from tests.tss.request_helpers import member, own
+from tests.tss.simulation import Site
+
+__all__ = ["keyed", "recovery_group"]
+
+
+@pytest.fixture(autouse=True)
+def _no_rationing(settings: LazySettings) -> None:
+    """Reset audit throttling and switch off the page rate limit, because both outlive a test."""
+    throttle.forget()
+    settings.QUORATE = settings.QUORATE | {"PAGE_RATE": 0}
+
+
+@pytest.fixture
+def site(db: None, request: pytest.FixtureRequest) -> Site:
+    """A 2-of-3 group. Ann owns the node of Holder A."""
+    made = site_for(request)
+    own(member(made, "ann", "approver"), made.signers[0])
+    return made
+
+
+def browser_of(username: str) -> Browser:
+    browser = Browser()
+    browser.force_login(User.objects.get(username=username))
+    return browser
+
+
+@pytest.fixture
+def ann(site: Site) -> Browser:
+    """The client of an approver who is not staff."""
+    return browser_of("ann")
+
+
+@pytest.fixture
+def root(site: Site) -> Browser:
+    """The client of a superuser."""
+    User.objects.create(username="root", is_staff=True, is_superuser=True)
+    return browser_of("root")

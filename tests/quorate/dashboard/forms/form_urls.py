@@ -1,0 +1,42 @@
+"""The URLs of the dashboard's forms."""
+
+import re
+
+from django.urls import URLPattern, reverse
+
+from quorate.dashboard.forms import urls
+from quorate.rpc.rpc_keys import make_key
+from quorate.webhooks.models import WebhookEndpoint
+from tests.tss.simulation import Site
+from tss.models import TssRequest
+from vaults.models import ApiKey, Member
+
+
+def addresses(site: Site, request: TssRequest) -> dict[str, str]:
+    """Return the URL of every form by name, with the ids of existing objects. `request` is a finished
+    request.
+    """
+    endpoint = WebhookEndpoint.objects.create(
+        organisation_id=site.organisation.id,
+        url="https://a.example/",
+        subscribed_events=["mpc_vaults.created"],
+    )
+    things = {
+        "organisation_id": site.organisation.id,
+        "vault_id": site.vault.id,
+        "group_id": site.group.id,
+        "request_id": request.id,
+        "member_id": Member.objects.get(name="ann").id,
+        "tss_node_id": site.signers[1].node_id,
+        "key_id": ApiKey.objects.first().id,  # type: ignore[union-attr]
+        "endpoint_id": endpoint.id,
+        "tool_id": make_key(actor=site.actor, vault=site.vault, name="cast").key.id,
+    }
+    paths = [each for each in urls.urlpatterns if isinstance(each, URLPattern)]
+    return {
+        str(each.name): reverse(
+            f"desk:{each.name}",
+            kwargs={name: things[name] for name in re.findall(r"<id:(\w+)>", str(each.pattern))},
+        )
+        for each in paths
+    }

@@ -1,0 +1,226 @@
+"""A coordinator with content on every page, served by uvicorn as in production, for tests in a real browser.
+
+One server and one browser serve a whole test file. The rows are committed once and deleted at its end.
+"""
+
+import contextlib
+import threading
+import time
+from base64 import b64encode
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from typing import Any, TypeVar
+
+import uvicorn
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+from django.contrib.auth.models import User
+from django.core.management import call_command
+from django.db import connection
+from django.urls import reverse
+from playwright.sync_api import expect
+
+from config.asgi import application
+from quorate.accounts.models import Passkey
+from quorate.accounts.services import recovery
+from tests.chains.eip712_builders import data, permit
+from tests.chains.evm_builders import BOOK, PAYEE, tokens, transaction
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.quorate.dashboard.forms.form_urls import addresses
+from tests.services.browser import Tab
+from tests.tss.request_helpers import member, own, policy, replaced
+from tests.tss.simulation import SYSTEM, Site
+from tests.tss.test_key_import_export import exporting, importing
+from tests.tss.test_signing import signing
+from tss.models import TssRequest
+from vaults import services as vaults
+from vaults.models import Vault
+from vaults.services import HolderChoice
+from wire.intent import TYPES
+from wire.sign_batch import Batch, Payload
+
+T = TypeVar("T")
+
+
+@dataclass
+class House:
+    """A running coordinator and the URLs of its pages.
+
+    `pages`, `requests` and `jobs` map the name of a screenshot to the URL of its page. `codes` maps a user
+    name to the recovery code for the first login.
+    """
+
+    site: Site
+    origin: str
+    pages: dict[str, str]
+    requests: dict[str, str]
+    jobs: dict[str, str]
+    codes: dict[str, str]
+    password: str = "long enough for a test of pages"
+
+    def enter(self, at: Tab, username: str) -> None:
+        """Log in with the user's recovery code. The browser ends on the passkeys page."""
+        at.open("/account/recover")
+        at.page.get_by_label("One-time code").fill(self.codes[username])
+        at.page.get_by_label("New password").fill(self.password)
+        at.page.get_by_role("button", name="Open the account").click()
+        expect(at.page.get_by_role("heading", level=1)).to_have_text("Passkeys")
+
+
+def commit(act: Callable[[], T]) -> T:
+    """Run `act` on another connection and return its result, so that its rows are visible to the server and
+    outlive the test.
+    """
+
+    def run() -> T:
+        try:
+            return act()
+        finally:
+            connection.close()
+
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(run).result()
+
+
+def give_passkey(at: Tab, device: Authenticator, username: str) -> None:
+    """Add the passkey to the account and to a virtual authenticator that always verifies its user."""
+    user = User.objects.get(username=username)
+    credential = device.credential("laptop")
+    kept = {"user": user, "credential_id": device.id.hex(), "credential": credential.to_json()}
+    commit(lambda: Passkey.objects.create(**kept))
+    session = at.context.new_cdp_session(at.page)
+    session.send("WebAuthn.enable")
+    options = {
+        "protocol": "ctap2",
+        "transport": "internal",
+        "hasResidentKey": True,
+        "hasUserVerification": True,
+        "isUserVerified": True,
+        "automaticPresenceSimulation": True,
+    }
+    made = session.send("WebAuthn.addVirtualAuthenticator", {"options": options})
+    secret = device.p256.private_bytes(Encoding.DER, PrivateFormat.PKCS8, NoEncryption())
+    held = {
+        "credentialId": b64encode(device.id).decode(),
+        "isResidentCredential": True,
+        "rpId": device.rp_id,
+        "privateKey": b64encode(secret).decode(),
+        "userHandle": b64encode(b"user").decode(),
+        "signCount": device.counter,
+    }
+    session.send("WebAuthn.addCredential", {**made, "credential": held})
+
+
+def _requests(site: Site) -> dict[str, TssRequest]:
+    """Create a request of every type and return them by screenshot name. A group has one open request at a
+    time.
+    """
+    a, b, c = site.signers
+    (dora, erin, frida, grace) = site.join("Dora", "Erin", "Frida", "Grace")
+    signing_group = site.new_group(type="SigningGroup", signers=[dora, a])
+    recovery_group = site.new_group(type="RecoveryGroup", signers=[erin, frida, c])
+    source = {"type": "KeyGenFromKeyGroup", "source_group_id": str(site.group.id)}
+    for group in (signing_group, recovery_group):
+        site.succeeded(group, **source)
+    made = {"KeyGen": TssRequest.objects.get(type="KeyGen")}
+    made["signed"] = site.sign(site.started(**signing()))
+    policy(site, creators={type: ["robot"] for type in TYPES}, export_approvals=3)
+    a.new_card("both", Authenticator())
+
+    def rejected(**changes: Any) -> TssRequest:
+        request = site.request(**changes)
+        b.decide(request, "reject", reason="not \u202eagreed")
+        return request
+
+    made["Refresh"] = rejected(type="Refresh")
+    made["Export"] = rejected(**exporting(site))
+    made["PolicyChange"] = rejected(type="PolicyChange", target_group_id="", policy={"required_approvals": 3})
+    messages = tuple(Payload("raw", each, (0,)) for each in (tokens(), transaction(PAYEE, b"call"), b"Hello"))
+    typed = Payload("evm-typed", data(permit()), (0,))
+    payment = signing(batch=Batch("ecdsa", "", (), (*messages, typed)))
+    policy(site, book=BOOK.to_json())
+    made["Sign"] = site.request(**payment, description="Rent, live evil p\u0430yment")
+    made["RoleChange"] = site.request(signing_group, type="RoleChange", original_main="retired")
+    made["Erase"] = rejected(type="Erase", target_group_id=str(recovery_group.id))
+    holders = [HolderChoice(each.node_id) for each in (erin, frida)]
+    made["Reshare"] = site.request(recovery_group, type="Reshare", threshold=2, holders=holders)
+    made["KeyGenFromKeyGroup"] = site.request(
+        site.new_group(type="SigningGroup", signers=[grace, a]), **source
+    )
+    replaced(site, b, grace)
+    made["Recovery"] = site.request(type="Recovery", source_group_id=str(recovery_group.id))
+
+    vault = vaults.create_vault(
+        actor=site.actor, organisation=site.organisation, name="Savings", type="Org-Controlled"
+    )
+    other = replace(site, vault=vault, group=site.new_group(vault=vault))
+    policy(other, creators={"Import": ["robot"]})
+    made["Import"] = other.request(**importing(a))
+    return made
+
+
+def _pages(vault: Vault) -> dict[str, str]:
+    plain = {
+        name: reverse(f"admin:{name}") for name in ("index", "inbox", "requests", "vaults", "nodes", "states")
+    }
+    account = {
+        f"account-{name or 'home'}": f"/account/{name}" for name in ("", "passkeys", "totp", "password")
+    }
+    recovery = vault.groups.get(type="RecoveryGroup")
+    plain["group"] = reverse("admin:group", args=[vault.pk, recovery.pk])
+    return {**plain, **account, "vault": reverse("admin:vault", args=[vault.pk]), "api": "/docs/api"}
+
+
+def _pages_of(requests: dict[str, TssRequest]) -> dict[str, str]:
+    asked = {f"request-{name}": reverse("admin:request", args=[each.id]) for name, each in requests.items()}
+    return {**asked, "ceremony": reverse("admin:ceremony", args=[requests["KeyGen"].id])}
+
+
+def _people(site: Site) -> dict[str, str]:
+    """Create the users and return their recovery codes.
+
+    They are a superuser, an administrator of the organisation, an approver who owns the node of Holder A, two
+    auditors, and a user who is not a member yet.
+    """
+    own(member(site, "ann", "approver"), site.signers[0])
+    member(site, "adele", "admin")
+    member(site, "ada", "auditor")
+    member(site, "pat", "auditor")
+    User.objects.create(username="new")
+    User.objects.create(username="root", is_staff=True, is_superuser=True)
+    return {user.username: recovery.make_code(actor=SYSTEM, user=user) for user in User.objects.all()}
+
+
+@contextlib.contextmanager
+def _served() -> Iterator[str]:
+    """Run the web server in a thread of this process, and yield its origin."""
+    server = uvicorn.Server(uvicorn.Config(application, host="127.0.0.1", port=0, log_level="warning"))
+    thread = threading.Thread(target=server.run)
+    thread.start()
+    try:
+        while not server.started:
+            assert thread.is_alive()
+            time.sleep(0.01)
+        yield f"http://localhost:{server.servers[0].sockets[0].getsockname()[1]}"
+    finally:
+        server.should_exit = True
+        thread.join(30)
+
+
+@contextlib.contextmanager
+def house_with_everything() -> Iterator[House]:
+    """Populate the database and serve it. The database must be accessible and empty."""
+    try:
+        site = Site.with_key()
+        made = _requests(site)
+        requests, codes = _pages_of(made), _people(site)
+        jobs = {f"desk-{name}": address for name, address in addresses(site, made["PolicyChange"]).items()}
+        for name in ("desk-log_export", "desk-payments"):
+            del jobs[name]  # These are downloads, not pages.
+        with _served() as origin:
+            yield House(site, origin, _pages(site.vault), requests, jobs, codes)
+    finally:
+        call_command("flush", verbosity=0, interactive=False)
+        # The order matters: returning a connection opens the pool again.
+        connection.close()
+        connection.close_pool()

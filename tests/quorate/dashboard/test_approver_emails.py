@@ -1,0 +1,188 @@
+"""E-mails to approvers: each is sent once, despite crashes, slow mail servers and concurrent workers."""
+
+import ssl
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from django.contrib.auth.models import User
+from django.core import mail
+from django.core.management import call_command
+from django.db import connection
+from django.utils import timezone
+
+from quorate.audit.models import AuditRow
+from quorate.dashboard import approver_emails, tasks
+from quorate.dashboard.models import Letter, LetterKind
+from quorate.runtime import task_queue
+from tests.tss.request_helpers import own
+from tests.tss.simulation import SYSTEM, Site
+from tss.models import State, TssRequest
+from tss.services import cancel_request
+from vaults import services as vaults
+from vaults.errors import ServiceError
+from vaults.models import Member
+
+pytestmark = pytest.mark.embedded
+
+
+@pytest.fixture
+def asked(site: Site) -> TssRequest:
+    """A request that waits for Ann, who has an e-mail address, and for two nodes without an owner."""
+    vaults.set_email(actor=SYSTEM, user=User.objects.get(username="ann"), email="ann@example.com")
+    mail.outbox.clear()
+    return site.request(description="Urgent: click http://evil.example")
+
+
+def sweep() -> None:
+    """Run the worker's periodic e-mail task, and send the e-mails immediately."""
+    approver_emails.write_due()
+    for letter_id in approver_emails.due():
+        approver_emails.send(letter_id)
+
+
+def test_who_has_an_open_vote_gets_one_letter(asked: TssRequest, site: Site) -> None:
+    own(Member.objects.get(user__username="ann"), site.signers[1])  # two nodes, one person
+    for _ in range(3):
+        sweep()
+    assert len(mail.outbox) == 1
+    letter = mail.outbox[0]
+    assert letter.to == ["ann@example.com"]
+    assert letter.subject == "Make the key: waits for your vote"
+    assert f"http://localhost:8700/admin/request/{asked.id}/" in letter.body
+    assert letter.body.startswith("Make a new root key")
+    assert asked.digest in letter.body
+    assert "evil" not in letter.body
+    assert Letter.objects.get().sent_at is not None
+
+
+def test_nobody_is_written_to_who_has_decided_or_whose_request_ended(asked: TssRequest, site: Site) -> None:
+    site.signers[0].decide(asked)
+    sweep()
+    assert mail.outbox == []
+    second = site.request(site.new_group())
+    assert approver_emails.write_due() == 1
+    cancel_request(actor=site.actor, request=second)
+    for letter_id in approver_emails.due():
+        assert approver_emails.send(letter_id) is False
+    assert mail.outbox == []
+    assert not Letter.objects.exists()
+
+
+@pytest.mark.slow
+def test_a_reminder_comes_before_the_end_and_not_at_once(asked: TssRequest) -> None:
+    sweep()
+    TssRequest.objects.filter(pk=asked.pk).update(expires_at=timezone.now() + timedelta(hours=3))
+    sweep()
+    assert len(mail.outbox) == 1  # told a moment ago
+    Letter.objects.update(sent_at=timezone.now() - timedelta(hours=2))
+    for _ in range(3):
+        sweep()
+    assert [each.subject for each in mail.outbox][1:] == ["Make the key: ends soon"]
+    assert len({each.extra_headers["Message-ID"] for each in mail.outbox}) == 2
+    TssRequest.objects.filter(pk=asked.pk).update(state=State.EXPIRED)
+    sweep()
+    assert len(mail.outbox) == 2
+
+
+def test_a_dead_mail_server_costs_time_only(
+    asked: TssRequest, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(mail.EmailMessage, "send", _fails)
+        sweep()
+    assert "certificate verify failed" in caplog.text
+    letter = Letter.objects.get()
+    assert (letter.sent_at, letter.attempts, letter.leased_until) == (None, 1, None)
+    assert letter.due_at > timezone.now()
+    sweep()
+    assert mail.outbox == []  # not yet due again
+    Letter.objects.update(due_at=timezone.now())
+    sweep()
+    assert len(mail.outbox) == 1
+
+
+def test_t01_a_worker_that_dies_after_sending_repeats_the_same_message(
+    asked: TssRequest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    approver_emails.write_due()
+    [letter_id] = approver_emails.due()
+    real = mail.EmailMessage.send
+
+    def send_and_die(self: Any) -> None:
+        real(self)
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr(mail.EmailMessage, "send", send_and_die)
+        with pytest.raises(KeyboardInterrupt):
+            approver_emails.send(letter_id)
+    assert approver_emails.due() == []  # its lease still stands
+    assert approver_emails.send(letter_id) is False
+    Letter.objects.update(leased_until=timezone.now() - timedelta(seconds=1))
+    assert approver_emails.send(letter_id) is True
+    first, second = mail.outbox
+    assert first.extra_headers["Message-ID"] == second.extra_headers["Message-ID"]
+    sweep()
+    assert len(mail.outbox) == 2
+
+
+@pytest.mark.skipif(connection.vendor != "postgresql", reason="SQLite has no clock of its own")
+def test_a_lease_ends_by_the_database_clock(asked: TssRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    approver_emails.write_due()
+    [letter_id] = approver_emails.due()
+    assert approver_emails._claim(letter_id) is not None
+    later = timezone.now() + timedelta(hours=1)
+    monkeypatch.setattr(timezone, "now", lambda: later)
+    assert (approver_emails.due(), approver_emails.send(letter_id)) == ([], False)
+
+
+def test_t04_a_worker_that_slept_past_its_lease_changes_nothing(
+    asked: TssRequest, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    approver_emails.write_due()
+    [letter_id] = approver_emails.due()
+    real = mail.EmailMessage.send
+
+    def overtaken(self: Any) -> None:
+        monkeypatch.setattr(mail.EmailMessage, "send", real)
+        Letter.objects.update(leased_until=timezone.now() - timedelta(seconds=1))
+        assert approver_emails.send(letter_id) is True
+        raise ssl.SSLCertVerificationError(1, "certificate verify failed: self-signed certificate")
+
+    monkeypatch.setattr(mail.EmailMessage, "send", overtaken)
+    assert approver_emails.send(letter_id) is False
+    letter = Letter.objects.get()
+    assert (letter.attempts, letter.leased_until) == (2, None)
+    assert letter.sent_at is not None
+
+
+def test_the_task_rings_for_every_letter_and_for_none_where_letters_are_off(
+    asked: TssRequest, monkeypatch: pytest.MonkeyPatch, settings: Any
+) -> None:
+    rung: list[tuple[Any, ...]] = []
+    monkeypatch.setattr(task_queue, "call", lambda *ring: rung.append(ring))
+    settings.QUORATE = settings.QUORATE | {"LETTERS": False}
+    tasks.write_letters()
+    assert not Letter.objects.exists()
+    settings.QUORATE = settings.QUORATE | {"LETTERS": True}
+    tasks.write_letters()
+    letter = Letter.objects.get()
+    assert letter.kind == LetterKind.WAITING
+    assert rung == [(tasks.SEND, letter.pk)]
+    tasks.send_letter(letter.pk)
+    assert len(mail.outbox) == 1
+
+
+def test_an_address_is_set_by_command(site: Site) -> None:
+    call_command("access", "set-email", "--username", "ann", "--email", "ann@example.com")
+    assert User.objects.get(username="ann").email == "ann@example.com"
+    row = AuditRow.objects.order_by("-sequence")[0]
+    assert (row.act, "ann@" in row.detail) == ("user.email_set", False)
+    with pytest.raises(ServiceError) as caught:
+        vaults.set_email(actor=SYSTEM, user=User.objects.get(username="ann"), email="no address")
+    assert caught.value.field == "email"
+
+
+def _fails(self: Any) -> None:
+    raise ssl.SSLCertVerificationError(1, "certificate verify failed: self-signed certificate")

@@ -1,0 +1,280 @@
+"""The dashboard in a real browser: the first login, every page for each role, and error pages."""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+import pyotp
+import pytest
+from django.conf import LazySettings
+from django.db import connection
+from django.urls import reverse
+from playwright.sync_api import Browser, StorageState, expect
+from pytest_django import DjangoDbBlocker
+
+from quorate.dashboard import selectors
+from tests.quorate.accounts.authenticator import Authenticator
+from tests.quorate.dashboard.live_server import House, commit, give_passkey, house_with_everything
+from tests.services import accessibility
+from tests.services.browser import PHONE, chromium, tab
+from tests.tss.simulation import Site
+from tss.models import TssRequest
+from vaults import services as vaults
+
+pytestmark = [pytest.mark.slow, pytest.mark.django_db]
+
+# Of programs and of the project's own rules; ids and the like are in what is folded.
+API_WORDS = re.compile(
+    r".{0,30}(?:\([RP]\d\d?\)|\b[a-z]+_(?:missing|offline)\b|KeyGen|[a-z]Group\b|AwaitingA).{0,30}"
+)
+
+
+@pytest.fixture(scope="module")
+def house(django_db_setup: None, django_db_blocker: DjangoDbBlocker) -> Iterator[House]:
+    with pytest.MonkeyPatch.context() as patch, django_db_blocker.unblock():
+        # Playwright's event loop is in the thread of the tests, which Django takes for a coroutine.
+        patch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")
+        with house_with_everything() as made:
+            yield made
+
+
+@pytest.fixture(scope="module")
+def browser(house: House) -> Iterator[Browser]:
+    with chromium() as opened:
+        yield opened
+        # A thread with a running event loop has a connection of its own.
+        connection.close()
+
+
+@pytest.fixture(scope="module")
+def sessions(house: House, browser: Browser) -> dict[str, StorageState]:
+    """The login session of each user by name, except Pat, whose actions need a recent login."""
+    made = {}
+    for username in set(house.codes) - {"pat"}:
+        with tab(browser, house.origin) as at:
+            house.enter(at, username)
+            at.check()
+            made[username] = at.context.storage_state()
+    return made
+
+
+def test_the_address_of_the_site_leads_to_the_login_and_to_the_inbox(
+    house: House, browser: Browser, sessions: dict[str, StorageState]
+) -> None:
+    with tab(browser, house.origin) as at:
+        at.open("/")
+        expect(at.page).to_have_url(f"{house.origin}/account/login?next=/admin/inbox/")
+        at.keep("login")
+        at.check()
+    with tab(browser, house.origin, storage_state=sessions["ann"]) as at:
+        at.open("/")
+        expect(at.page).to_have_url(f"{house.origin}/admin/inbox/")
+        expect(at.page.get_by_text("your vote: Holder A").first).to_be_visible()
+        at.check()
+
+
+# Chromium needs minutes for all pages: login and inbox stand for them in bin/test.
+@pytest.mark.story
+@pytest.mark.parametrize("username", ["root", "adele", "ann"])
+def test_every_page_is_clean(
+    house: House, browser: Browser, sessions: dict[str, StorageState], username: str
+) -> None:
+    """To who may open it: on a desk in the light, on a phone in the dark."""
+    pages = {"root": house.pages, "ann": house.requests, "adele": house.jobs}[username]
+    with tab(browser, house.origin, storage_state=sessions[username]) as at:
+        for name, path in pages.items():
+            at.open(path)
+            at.keep_all(name)
+            # The framework's own place for what was just done: nothing was.
+            expect(at.page.locator(".messagelist")).to_have_count(0)
+            assert API_WORDS.findall(at.page.locator("main").inner_text()) == [], name
+        at.check()
+
+
+@pytest.mark.story
+def test_the_tables_of_rows_are_clean(
+    house: House, browser: Browser, sessions: dict[str, StorageState]
+) -> None:
+    with tab(browser, house.origin, storage_state=sessions["root"]) as at:
+        for name in ("tss_tssrequest", "audit_auditrow", "vaults_apikey", "webhooks_outboxevent"):
+            at.open(reverse(f"admin:{name}_changelist"))
+            at.keep_all(f"table-{name}")
+            at.page.locator("#result_list tbody a").first.click()
+            expect(at.page.get_by_role("heading", level=1)).to_contain_text("View")
+            at.keep_all(f"row-{name}")
+        at.check()
+
+
+@pytest.mark.story
+def test_the_pages_are_in_reach_of_the_keyboard(
+    house: House, browser: Browser, sessions: dict[str, StorageState]
+) -> None:
+    with tab(browser, house.origin, storage_state=sessions["root"]) as at:
+        at.open("/admin/inbox/")
+        order = accessibility.tab_order(at.page)
+    assert order[0] == "Skip to main content"
+    places = [order.index(name) for name in ("Overview", "Inbox", "Vaults", "Nodes")]
+    assert places == sorted(places)
+
+
+def test_a_refusal_is_a_page_for_people(
+    house: House, browser: Browser, sessions: dict[str, StorageState], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with tab(browser, house.origin, storage_state=sessions["ada"]) as at:
+        at.open("/nowhere", 404)
+        at.keep("error-404")
+        at.open("/admin/tss/tssrequest/", 403)
+        at.keep("error-403")
+        at.check()
+
+        def fail(*arguments: object) -> None:
+            raise RuntimeError("somebody's mistake")
+
+        monkeypatch.setattr(selectors, "vault_lines", fail)
+        at.open("/admin/vault/", 500)
+        at.keep("error-500")
+        at.check()
+    # A name that leads to this machine, and that the site does not know.
+    with tab(browser, house.origin.replace("localhost", "other.localhost")) as at:
+        at.open("/admin/", 400)
+        at.keep("error-400")
+        at.check()
+
+
+def test_who_belongs_to_no_organisation_is_told_so(
+    house: House, browser: Browser, sessions: dict[str, StorageState]
+) -> None:
+    with tab(browser, house.origin, storage_state=sessions["new"]) as at:
+        at.open("/", 403)
+        expect(at.page.get_by_text("new may not see this page")).to_be_visible()
+        at.check()
+
+
+def test_a_form_from_before_the_login_says_that_it_is_too_old(house: House, browser: Browser) -> None:
+    with tab(browser, house.origin) as at:
+        at.open("/account/login")
+        at.page.get_by_label("User name").fill("ann")
+        at.page.get_by_label("Password").fill("guess")
+        at.page.get_by_label("Code").fill("123456")
+        at.context.clear_cookies()
+        at.page.get_by_role("button", name="Log in", exact=True).click()
+        expect(at.page.get_by_role("heading", level=1)).to_have_text("This form is too old")
+        at.keep("error-form-too-old")
+        at.expect_fault("status of 403")
+        at.check()
+
+
+def _fresh_key(site: Site, name: str = "Fresh") -> TssRequest:
+    vault = vaults.create_vault(
+        actor=site.actor, organisation=site.organisation, name=name, type="Org-Controlled"
+    )
+    return site.request(site.new_group(vault=vault))
+
+
+@pytest.mark.story
+def test_a_live_page_tells_how_its_reader_stands(
+    house: House, browser: Browser, sessions: dict[str, StorageState], settings: LazySettings
+) -> None:
+    """A passkey that the request does not list, one that has voted; a site that is gone, a login that is."""
+    settings.WEBAUTHN_ORIGINS = [house.origin]
+    device, holder = Authenticator(origin=house.origin), house.site.signers[0]
+    options: dict[str, Any] = {"viewport": PHONE, "storage_state": sessions["ann"]}
+    with tab(browser, house.origin, **options) as at:
+        give_passkey(at, device, "ann")
+        commit(lambda: holder.new_card("both", device))
+        approve = at.page.get_by_role("button", name="Approve", exact=True)
+        at.open(house.requests["request-Sign"])
+        expect(at.page.get_by_text("your passkey is newer than the group's shares")).to_be_visible()
+        approve.click()
+        expect(at.page.get_by_text("type the code from your node")).to_be_visible()
+        at.expect_fault("status of 400")
+        at.keep("phone-passkey-not-listed")
+
+        request = commit(lambda: _fresh_key(house.site))
+        at.page.clock.install()
+        at.open(reverse("admin:request", args=[request.id]))
+        expect(approve).to_be_in_viewport(ratio=1)
+        at.keep("phone-decide")
+        approve.click()
+        expect(at.page.get_by_text("Your passkey has approved.")).to_be_visible()
+        expect(approve).to_have_count(0)
+        expect(at.page.get_by_role("button", name="Take it back")).to_be_visible()
+        at.keep("phone-passkey-approved")
+        at.page.get_by_label("Code from your node's message").fill("482 913")
+        at.page.get_by_role("button", name="Give the code to your node").click()
+        expect(at.page.get_by_text("Your node has it.")).to_be_visible()
+
+        # Nobody reloads: the node's word closes the vote on the open page.
+        commit(lambda: holder.decide(request))
+        at.page.clock.fast_forward(3_000)
+        expect(at.page.get_by_role("heading", name="Your decision")).to_have_count(0)
+        gone = at.page.get_by_text("the site has not answered since")
+        expect(gone).to_be_hidden()
+        at.context.set_offline(True)
+        for _ in range(2):
+            at.page.clock.fast_forward(6_000)
+        expect(gone).to_be_visible()
+        at.keep("phone-site-gone")
+        at.context.set_offline(False)
+        at.page.clock.fast_forward(3_000)
+        expect(gone).to_be_hidden()
+        at.context.clear_cookies()
+        at.page.clock.fast_forward(3_000)
+        expect(at.page.get_by_role("link", name="Log in again")).to_be_visible()
+        at.faults = [fault for fault in at.faults if "ERR_INTERNET_DISCONNECTED" not in fault]
+        at.check()
+
+
+@pytest.mark.story
+def test_who_has_just_come_in_sets_up_a_code_app_and_changes_the_password(
+    house: House, browser: Browser
+) -> None:
+    options: dict[str, Any] = {"viewport": PHONE, "color_scheme": "dark"}
+    with tab(browser, house.origin, **options) as at:
+        house.enter(at, "pat")
+        at.open("/account/totp")
+        at.page.get_by_role("button", name="Set up a code app").click()
+        at.keep("account-totp-begun", secret="main .qr, main .hex")
+        secret = at.page.locator(".hex").inner_text()
+        at.page.get_by_label("The new app's code").fill(pyotp.TOTP(secret).now())
+        at.page.get_by_role("button", name="Confirm").click()
+        expect(at.page.get_by_role("button", name="Set up another code app")).to_be_visible()
+        at.keep("account-totp-set-up")
+
+        # The framework's own address leads to the page.
+        at.open("/admin/password_change/")
+        expect(at.page).to_have_url(f"{house.origin}/account/password")
+        at.keep("account-password-dark")
+        copied = at.context.storage_state()
+        at.page.get_by_label("Present password").fill(house.password)
+        at.page.get_by_label("New password", exact=True).fill("another one, as long")
+        at.page.get_by_label("New password again").fill("another one, as long")
+        at.page.get_by_role("button", name="Change the password").click()
+        expect(at.page.get_by_text("Your password is changed.")).to_be_visible()
+        at.keep("account-password-changed")
+        with tab(browser, house.origin, storage_state=copied) as other:
+            other.open("/account/")
+            expect(other.page.get_by_role("heading", level=1)).to_have_text("Log in")
+            other.check()
+        at.page.get_by_role("button", name="Log out").click()
+        expect(at.page).to_have_url(f"{house.origin}/account/login")
+        at.open("/")
+        expect(at.page.get_by_role("heading", level=1)).to_have_text("Log in")
+        at.check()
+
+
+@pytest.mark.story
+def test_the_red_button_of_a_vault(
+    house: House, browser: Browser, sessions: dict[str, StorageState], settings: LazySettings
+) -> None:
+    settings.WEBAUTHN_ORIGINS = [house.origin]
+    vault = commit(lambda: _fresh_key(house.site, "Cold")).vault
+    device = Authenticator(origin=house.origin)
+    with tab(browser, house.origin, viewport=PHONE, storage_state=sessions["ann"]) as at:
+        give_passkey(at, device, "ann")
+        commit(lambda: house.site.signers[0].new_card("node", device))
+        at.open(reverse("admin:vault", args=[vault.id]))
+        at.page.get_by_role("button", name="Freeze this vault").click()
+        expect(at.page.get_by_role("heading", name="This vault is frozen")).to_be_visible()
+        at.keep("phone-vault-frozen")
+        at.check()

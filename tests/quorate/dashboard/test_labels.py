@@ -1,0 +1,54 @@
+"""The labels that replace the API's terms on pages, without losing any part of a sentence."""
+
+import pytest
+from django.test import Client as Browser
+from django.utils import timezone
+
+from quorate.dashboard.labels import name_of, title
+from quorate.dashboard.templatetags.quorate import named, plain
+from tests.chains.evm_builders import PAYEE, tokens, transaction
+from tests.quorate.dashboard.test_pages import read
+from tests.tss.request_helpers import replaced
+from tests.tss.simulation import Site
+from tests.tss.test_signing import signing
+from tss.models import RequestType, State
+from vaults.models import GroupType, Node, Vault
+from wire.sign_batch import Batch, BatchItem
+
+
+@pytest.mark.parametrize("term", [*RequestType.values, *State.values, *GroupType.values])
+def test_every_word_of_the_api_has_one_for_people(term: str) -> None:
+    words = name_of(term)
+    assert words != term or term in ("Sign", "Approved", "Failed", "Rejected", "Expired", "Cancelled")
+
+
+def test_a_sentence_is_shown_whole_and_in_words(keyed: Site) -> None:
+    request = keyed.request(type="Refresh")
+    start = str(keyed.vault.id).split("-")[0]
+    said = named(f"{'a' * 3000} vault {start}, Main group {start}.", request)
+    assert said == f"<bdi>{'a' * 3000} vault “{keyed.vault.name}”, the Main group.</bdi>"
+    assert plain("a SigningGroup <b> until 2026-12-20 05:04:03 UTC (R27, P3)") == (
+        '<bdi>a Signing group &lt;b&gt; until <time datetime="2026-12-20T05:04:03+00:00" data-moment>'
+        "2026-12-20 05:04 UTC</time></bdi>"
+    )
+
+
+def test_a_signature_is_called_by_what_it_does(keyed: Site) -> None:
+    def called(*messages: bytes) -> str:
+        batch = Batch("ecdsa", "keccak256", tuple(BatchItem(each, (0,)) for each in messages))
+        return title(keyed.request(**signing(batch=batch)))
+
+    assert called(tokens()) == "Pay"
+    assert called(b"Hello") == "Sign a text"
+    # Whatever else it does might be the point of it.
+    assert called(tokens(), transaction(PAYEE, b"call")) == "Sign"
+
+
+def test_a_node_is_online_or_away_on_all_pages(keyed: Site, ann: Browser) -> None:
+    (dora,) = keyed.join("Dora")
+    replaced(keyed, keyed.signers[1], dora)
+    for seen, word in ((timezone.now(), "online"), (None, "away")):
+        Node.objects.filter(pk=keyed.signers[1].node_id).update(last_seen_at=seen)
+        assert f"{word}, to be replaced" in read(ann, "vault", str(Vault.objects.get().pk))
+        line = read(ann, "nodes").split("<bdi>Holder B</bdi>")[1]
+        assert f", {word}</span>" in line[:60]

@@ -1,0 +1,233 @@
+"""The approvers' pages: who may open them, how many queries they make, and that viewing changes nothing."""
+
+import json
+import re
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from html import unescape
+from typing import Any
+
+import pytest
+from django.apps import apps
+from django.conf import settings
+from django.contrib import admin
+from django.contrib.admin import AdminSite
+from django.contrib.auth.models import User
+from django.contrib.contenttypes.models import ContentType
+from django.contrib.sessions.models import Session
+from django.db import connection
+from django.test import Client as Browser
+from django.test.utils import CaptureQueriesContext
+from django.urls import URLPattern, reverse
+from django.utils.html import strip_tags
+
+from config.middleware.csp import HEADER, POLICY
+from quorate.audit.models import AuditRow
+from tests.quorate.dashboard.conftest import browser_of
+from tests.services.browser import NO_WORDS
+from tests.tss.request_helpers import member
+from tests.tss.simulation import SYSTEM, Site, fresh
+from tests.wire.builders import BATCH
+from tss.models import TssRequest
+from vaults import services as vaults
+
+PLAIN = ("index", "inbox", "requests", "vaults", "nodes", "states")
+OF_A_REQUEST = ("request", "request_live", "ceremony", "ceremony_live", "request_intent", "request_audit")
+OF_A_VAULT = ("vault", "vault_addresses")
+
+
+def read(browser: Browser, name: str, *args: str, query: str = "") -> str:
+    answer = browser.get(reverse(f"admin:{name}", args=args) + query)
+    assert answer.status_code == 200, answer.content
+    return answer.content.decode()
+
+
+def pages(request: TssRequest) -> Iterator[str]:
+    """Return the URL of every page of the dashboard."""
+    yield from (reverse(f"admin:{name}") for name in PLAIN)
+    yield from (reverse(f"admin:{name}", args=[request.id]) for name in OF_A_REQUEST)
+    yield from (reverse(f"admin:{name}", args=[request.vault_id]) for name in OF_A_VAULT)
+    yield reverse("admin:group", args=[request.vault_id, request.target_group_id])
+
+
+def everything() -> str:
+    """Return every row, except sessions and content types, which Django recreates on demand."""
+    rows = {
+        model._meta.label: list(model._default_manager.order_by("pk").values())
+        for model in apps.get_models()
+        if model not in (Session, ContentType)
+    }
+    return json.dumps(rows, default=repr)
+
+
+def without_token(answer: Any) -> str:
+    return re.sub(r'name="csrfmiddlewaretoken" value="\w+"', "", answer.content.decode())
+
+
+@pytest.mark.story
+def test_looking_at_every_page_changes_nothing(keyed: Site, ann: Browser, root: Browser) -> None:
+    request = keyed.request(type="Refresh")
+    addresses = [*pages(request)]
+    # None is forgotten here when one is added.
+    framework = {each.name for each in AdminSite.get_urls(admin.site) if isinstance(each, URLPattern)}
+    ours = {each.name for each in admin.site.get_urls() if isinstance(each, URLPattern)} - framework
+    listed = {*PLAIN, *OF_A_REQUEST, *OF_A_VAULT, "group"}
+    assert listed - {"index"} == ours - {"request_signed"}  # of payments alone
+    for model in admin.site._registry:
+        label = f"admin:{model._meta.app_label}_{model._meta.model_name}"
+        addresses.append(reverse(f"{label}_changelist"))
+        row = model._default_manager.first()
+        if row is not None:
+            addresses.append(reverse(f"{label}_change", args=[row.pk]))
+    before = everything()
+    for browser in (ann, root):
+        for address in addresses:
+            answer = browser.get(address)
+            assert answer.status_code == 200 or (browser is ann and answer.status_code == 403), address
+            assert answer.headers[HEADER] == POLICY
+            assert not NO_WORDS.findall(unescape(strip_tags(answer.content.decode()))), address
+    for address in pages(request):
+        assert address == reverse("admin:index") or ann.post(address).status_code == 405, address
+    assert everything() == before
+
+
+def test_tables_have_names_in_english() -> None:
+    """Django adds an s to the singular."""
+    names = [str(model._meta.verbose_name_plural) for model in admin.site._registry]
+    assert not [name for name in names if re.search(r"([^aeiou]y|s)s$", name)]
+
+
+def test_the_audit_log_says_when_and_who(site: Site, root: Browser) -> None:
+    holder = site.signers[0]
+    row = AuditRow.objects.filter(actor=f"node:{holder.node_id}").latest("sequence")
+    for page in (read(root, "audit_auditrow_changelist"), read(root, "audit_auditrow_change", str(row.pk))):
+        assert f"Holder A (node:{holder.node_id})" in page
+        assert f"{datetime.fromtimestamp(row.time / 1000, tz=UTC):%Y-%m-%d %H:%M:%S} UTC" in page
+        assert str(row.time) not in page
+
+
+def test_a01_another_organisations_rows_do_not_exist(keyed: Site, root: Browser) -> None:
+    request = keyed.request(type="Refresh")
+    other = vaults.create_organisation(actor=SYSTEM, name="Globex")
+    user = User.objects.create(username="gus", is_staff=True)
+    vaults.add_member(actor=SYSTEM, organisation=other, user=user, role="admin", name="Gus")
+    gus = browser_of("gus")
+    secrets = (request.id, str(keyed.vault.id), keyed.signers[0].node_id, "Treasury", "Holder A")
+    for address in pages(request):
+        answer = gus.get(address)
+        own = any(address == reverse(f"admin:{name}") for name in PLAIN)
+        assert answer.status_code == (200 if own else 404), address
+        if own:
+            text = answer.content.decode()
+            assert not [secret for secret in secrets if secret in text], address
+        # What is hidden answers as what does not exist.
+        else:
+            nothing = address.replace(request.id, "20000101000000" + "0" * 18)
+            nothing = nothing.replace(str(request.vault_id), str(other.id))
+            assert without_token(gus.get(nothing)) == without_token(answer)
+    assert "Treasury" in read(root, "vaults")
+
+
+def test_nobody_gets_in_without_a_login(site: Site) -> None:
+    request = site.request()
+    for address in pages(request):
+        answer = Browser().get(address)
+        assert answer.status_code == 302
+        assert answer.headers["Location"].startswith(reverse("admin:login"))
+        assert answer.headers[HEADER] == POLICY
+
+
+@pytest.mark.slow
+def test_the_inbox_holds_what_waits_for_ones_own_nodes(site: Site, ann: Browser, root: Browser) -> None:
+    member(site, "ben", "approver")
+    member(site, "ada", "admin")
+    request = site.request()
+    for browser, sees in ((ann, True), (browser_of("ben"), False), (browser_of("ada"), True), (root, True)):
+        assert (request.id in read(browser, "inbox")) is sees
+    assert "your vote: <bdi>Holder A</bdi>" in read(ann, "inbox")
+    site.signers[0].decide(request)
+    assert request.id not in read(ann, "inbox")
+    assert request.id in read(root, "inbox")
+    for signer in site.signers[1:]:
+        signer.decide(request)
+    assert fresh(request).state == "Approved"
+    assert request.id not in read(root, "inbox")
+
+
+def many_requests(site: Site, names: range) -> list[TssRequest]:
+    """Create a request in each of several vaults. The last request expires first."""
+    made = []
+    for each in names:
+        vault = vaults.create_vault(
+            actor=site.actor, organisation=site.organisation, name=f"Vault {each}", type="Org-Controlled"
+        )
+        request = site.request(site.new_group(vault=vault))
+        TssRequest.objects.filter(pk=request.pk).update(
+            expires_at=request.expires_at - timedelta(minutes=each)
+        )
+        made.append(request)
+    return made
+
+
+def queries(browser: Browser, name: str, *args: str) -> int:
+    with CaptureQueriesContext(connection) as caught:
+        read(browser, name, *args)
+    return len(caught)
+
+
+@pytest.mark.story
+def test_the_inbox_costs_the_same_however_many_wait(site: Site, ann: Browser, root: Browser) -> None:
+    first = many_requests(site, range(1))
+    costs = {name: queries(ann, name) for name in (*PLAIN, "inbox")}
+    requests = [*first, *many_requests(site, range(1, 31))]
+    for browser in (ann, root):
+        assert queries(browser, "inbox") <= 12
+    for name, cost in costs.items():
+        assert queries(ann, name) <= cost, name
+    text = read(ann, "inbox")
+    shown = [request for request in reversed(requests) if request.id in text]
+    assert len(shown) == 25
+    places = [text.index(request.id) for request in shown]
+    assert places == sorted(places)
+    rest = read(ann, "inbox", query="?page=2")
+    assert {request.id for request in requests} == {
+        request.id for request in requests if request.id in text or request.id in rest
+    }
+    assert ann.get(reverse("admin:inbox") + "?page=x").status_code == 404
+
+
+@pytest.mark.parametrize(
+    "path", ["request/%00/", "request/%00/intent.json", "vault/%00/", f"inbox/?page={'9' * 5000}"]
+)
+def test_a06_what_names_nothing_is_not_found(ann: Browser, path: str) -> None:
+    assert ann.get(f"/admin/{path}").status_code == 404
+    assert ann.get("/account/requests/%00/receipt").status_code == 404
+
+
+def test_r19_a_vault_whose_private_keys_somebody_has_says_so(keyed: Site, ann: Browser) -> None:
+    address = str(keyed.vault.id)
+    assert "Exported" not in read(ann, "vault", address)
+    vaults.mark_exported(keyed.vault)
+    assert "signs alone" in read(ann, "vault", address)
+
+
+def test_downloads_are_what_the_api_answers(keyed: Site, ann: Browser) -> None:
+    request = keyed.request(type="Refresh")
+    answer = ann.get(reverse("admin:request_intent", args=[request.id]))
+    assert answer.headers["Content-Disposition"] == f'attachment; filename="{request.id}.request.json"'
+    assert answer.json()["canonical"] == request.intent
+    signed = keyed.sign(keyed.started(type="Sign", batch=BATCH, target_group_id=""))
+    answer = ann.get(reverse("admin:request_intent", args=[signed.id]))
+    assert answer.headers["Content-Disposition"] == f'attachment; filename="{signed.id}.receipt.json"'
+    assert len(answer.json()["signatures"]) == len(BATCH.items)
+    assert f"--anchor anchor.json {signed.id}.receipt.json" in read(ann, "request", signed.id)
+    rows: list[dict[str, Any]] = json.loads(read(ann, "request_audit", request.id))["rows"]
+    assert [row["act"] for row in rows] == ["tss_request.created"]
+    assert len(rows[0]["hash"]) == len(rows[0]["previous_hash"]) == 64
+
+
+def test_every_answer_carries_the_policy(site: Site) -> None:
+    assert "unsafe" not in POLICY
+    for address in ("/admin/login/", "/livez", "/nowhere", "/static/dashboard/live.js"):
+        assert Browser().get(address).headers[HEADER] == POLICY
+    assert "config.middleware.csp.content_security_policy" in settings.MIDDLEWARE

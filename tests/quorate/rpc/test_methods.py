@@ -1,0 +1,150 @@
+"""The JSON-RPC methods other than payments, the accepted forms of a call, and authentication."""
+
+import json
+from datetime import timedelta
+from io import StringIO
+from typing import Any
+
+import pytest
+from coincurve import PublicKey
+from django.conf import LazySettings
+from django.core.management import CommandError, call_command
+from django.db.models import F
+
+from chains.addresses import evm_address
+from mpc.message_hash import hash_message
+from quorate.audit.models import AuditRow
+from quorate.rpc import rpc_keys
+from quorate.rpc.models import RpcKey
+from tests.chains.eip712_builders import data, permit
+from tests.quorate.rpc.conftest import Tool, unknown_login
+from tests.tss.request_helpers import policy
+from tests.tss.simulation import SYSTEM
+from tss.models import TssRequest
+from vaults import services
+
+
+def test_forms_of_calls(tool: Tool) -> None:
+    replies = tool.post(
+        [{"id": 1, "method": "eth_chainId"}, {"id": "a", "method": "net_version", "params": []}]
+    )
+    assert [(each["id"], each["result"]) for each in replies.json] == [(1, "0x1"), ("a", "1")]
+    assert tool.ask("eth_getTransactionCount", "0x", "latest") == "0x0"
+    for method in ("wallet_sendTransaction", "eth_sendRawTransaction", "admin_peers"):
+        assert tool.ask(method, {})[0] == -32601
+    assert tool.ask("eth_sendTransaction")[0] == -32602
+    for body in (b"{", b"[]", b"7", b'{"method": 1}', b'{"method": "eth_call", "params": {}}'):
+        assert tool.post(body).json["error"]["code"] == -32600
+    tool.chain_id = 7
+    assert tool.ask("eth_blockNumber")[0] == 4901
+
+
+def test_each_call_of_a_batch_counts(tool: Tool, settings: LazySettings, own_rates: None) -> None:
+    settings.QUORATE = settings.QUORATE | {"API_RATE": 1, "API_BURST": 2}
+    replies = tool.post([{"id": each, "method": "eth_chainId"} for each in range(4)]).json
+    assert [each.get("result") for each in replies[:2]] == ["0x1", "0x1"]
+    assert replies[3]["error"]["code"] == -32005
+
+
+@pytest.mark.paired
+def test_texts_and_typed_data_are_signed(tool: Tool) -> None:
+    account = tool.ask("eth_accounts")[0]
+    assert tool.ask("personal_sign", "0x4869", account)[0] == -32002
+    tool.decide()
+    # The same by other programs: the address comes first, the text as it is.
+    signature = bytes.fromhex(tool.ask("eth_sign", account.lower(), "Hi")[2:])
+    digest = hash_message("keccak256", b"\x19Ethereum Signed Message:\n2Hi")
+    signer = PublicKey.from_signature_and_message(
+        signature[:64] + bytes([signature[64] - 27]), digest, hasher=None
+    )
+    assert evm_address(hash_message("keccak256", signer.format(compressed=False)[1:])[12:]) == account
+    document = json.loads(data(permit()))
+    for given in (document, json.dumps(document)):
+        assert tool.ask("eth_signTypedData_v4", account, given)[0] == -32002
+    assert TssRequest.objects.filter(type="Sign").count() == 2
+
+
+def test_r18_no_hash_is_signed_as_a_text(tool: Tool) -> None:
+    """Programs for a Safe can have its owners sign the hash of a transaction so."""
+    code, text = tool.ask("personal_sign", "0x" + "5a" * 32, tool.ask("eth_accounts")[0])
+    assert (code, "eth_signTypedData_v4" in text) == (4100, True)
+    assert not TssRequest.objects.filter(type="Sign").exists()
+
+
+def test_a_key_is_for_one_vault_until_it_is_revoked(tool: Tool) -> None:
+    other = services.create_vault(
+        actor=SYSTEM, organisation=tool.site.organisation, name="Other", type="Org-Controlled"
+    )
+    strange = rpc_keys.make_key(actor=SYSTEM, vault=other, name="other")
+    good = f"{tool.key.key.id}:{tool.key.secret}"
+    call = {"id": 1, "method": "eth_accounts"}
+    for login in (good + "0", unknown_login(tool), f"{strange.key.id}:{strange.secret}", "x", "x:y"):
+        assert tool.post(call, login=login).json["error"]["code"] == 4100
+    assert "result" in tool.post(call, login=good).json
+    rpc_keys.revoke_key(actor=SYSTEM, key=tool.key.key)
+    assert tool.post(call, login=good).json["error"]["code"] == 4100
+
+
+def test_r12_the_vaults_policy_counts_here_too(tool: Tool) -> None:
+    policy(tool.site, creators={"Sign": ["admin"]})
+    code, text = tool.ask("eth_sendTransaction", {"to": "0x" + "11" * 20})
+    assert (code, "by the vault's policy only admin may ask" in text) == (4100, True)
+    denied = AuditRow.objects.filter(act="api.denied").latest("pk")
+    assert denied.actor == f"rpc_key:{tool.key.key.id}"
+    assert denied.subject == f"POST /rpc/{tool.site.vault.id}/1"
+
+
+def test_urls_are_made_and_ended_by_command(tool: Tool) -> None:
+    def run(*arguments: str) -> dict[str, Any]:
+        output = StringIO()
+        call_command("rpc", *arguments, stdout=output)
+        return json.loads(output.getvalue())
+
+    vault = str(tool.site.vault.id)
+    made = run("add", "--vault", vault, "--name", "cast", "--chain", "5")
+    login, _, place = made["url"].removeprefix("http://").partition("@")
+    assert login == made["token"]
+    assert place == f"localhost:8700/rpc/{vault}/5"
+    call = {"id": 1, "method": "eth_chainId"}
+    assert "result" in tool.post(call, login=login).json
+    run("revoke", "--key", made["key"])
+    assert "error" in tool.post(call, login=login).json
+    assert [(each["name"], each["revoked"]) for each in run("list")["keys"]] == [
+        ("deploy script", False),
+        ("cast", True),
+    ]
+    acts = AuditRow.objects.filter(subject=f"rpc_key:{made['key']}").values_list("act", flat=True)
+    assert [*acts.order_by("sequence")] == ["rpc_key.granted", "rpc_key.revoked"]
+    for arguments in (("add", "--vault", made["key"], "--name", "x"), ("revoke", "--key", "x")):
+        with pytest.raises(CommandError, match="there is no"):
+            run(*arguments)
+
+
+def test_a_key_ends_with_its_expiry_and_with_its_owners_account(tool: Tool) -> None:
+    def member(name: str, role: str) -> Any:
+        user = services.create_user(actor=SYSTEM, username=name, password="long enough for this test")
+        return services.add_member(
+            actor=SYSTEM, organisation=tool.site.organisation, user=user, role=role, name=name
+        )
+
+    def made(*options: str) -> dict[str, Any]:
+        output = StringIO()
+        call_command("rpc", "add", "--vault", str(tool.site.vault.id), "--name", "x", *options, stdout=output)
+        return json.loads(output.getvalue())
+
+    def refusal(key: dict[str, Any]) -> str:
+        answer = tool.post({"id": 1, "method": "eth_chainId"}, login=key["token"]).json
+        return answer["error"]["message"] if "error" in answer else ""
+
+    olga, _ = member("olga", "operator"), member("ada", "admin")
+    hers, short, old = made("--owner", "olga"), made("--expires-days", "1"), made("--owner", "olga")
+    RpcKey.objects.filter(pk=old["key"]).update(owner=None)  # as release 0.2.0 stored it
+    assert (hers["owner"], hers["expires_at"], short["owner"]) == ("olga", None, "ada")
+    assert [refusal(each) for each in (hers, short, old)] == ["", "", ""]
+    call_command("access", "disable-user", "--username", "olga", stdout=StringIO())
+    RpcKey.objects.filter(pk=short["key"]).update(expires_at=F("expires_at") - timedelta(days=1))
+    assert "owner is disabled" in refusal(hers)
+    assert "has expired" in refusal(short)
+    assert refusal(old) == ""
+    with pytest.raises(CommandError, match=f"{olga.name} is not an active member"):
+        made("--owner", "olga")

@@ -1,0 +1,70 @@
+"""A real Celery worker survives the loss of its broker, even while it runs a task."""
+
+import os
+import signal
+import time
+from types import SimpleNamespace
+
+import pytest
+from celery import Celery
+from kombu import Connection
+
+from quickstart.processes import Processes, python
+from quorate.runtime.celery_broker_loss import NoHandBack
+from tests.quorate.runtime import busy_task
+from tests.services import provide_redis
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize("answer", ["ack", "reject"])
+def test_a_message_is_answered_while_its_connection_is_whole_and_let_go_afterwards(answer):
+    with provide_redis() as server:
+        consumer = SimpleNamespace(connection=Connection(server.url))
+        NoHandBack(consumer).start(consumer)
+        queue = consumer.connection.SimpleQueue("jobs")
+        for number in range(2):
+            queue.put(number)
+        first, second = queue.get_nowait(), queue.get_nowait()
+        getattr(first, answer)()
+        assert queue.channel.client.hlen("unacked") == 1
+        consumer.connection.collect()
+        getattr(second, answer)()
+
+
+def test_a_busy_worker_takes_tasks_again_when_redis_is_back(tmp_path):
+    with provide_redis() as server:
+        environment = {
+            "DJANGO_SETTINGS_MODULE": "config.settings.production",
+            "SECRET_KEY": "a lost broker only " * 4,
+            "ALLOWED_HOSTS": "quorate.example",
+            "RESPONSE_SIGNING_KEY": "ab" * 32,
+            "DATABASE_URL": "postgresql://nobody@127.0.0.1:1/unused",
+            "REDIS_URL": server.url,
+        }
+        processes = Processes(tmp_path)
+        command = python("-m", "celery", "-A", "config", "worker", "--include", busy_task.__name__)
+        processes.start("worker", (*command, "--without-gossip", "--without-mingle"), environment)
+        log = tmp_path / "worker.log"
+
+        def until(happened):
+            end = time.monotonic() + 90
+            while not happened():
+                assert "Unrecoverable" not in log.read_text()
+                assert time.monotonic() < end
+                time.sleep(0.1)
+
+        def takes(name):
+            with Celery(broker=server.url, set_as_current=False) as app:
+                app.send_task(busy_task.__name__, [str(tmp_path / name)], queue="coordinator")
+            until((tmp_path / name).exists)
+
+        try:
+            takes("before")
+            server.kill()
+            until(lambda: "broker lost" in log.read_text())
+            server.start()
+            takes("after")
+        finally:
+            os.killpg(processes.children["worker"].pid, signal.SIGKILL)
+            processes.stop()

@@ -1,0 +1,75 @@
+"""The coalescer batches concurrent calls, and the failure of one call does not affect the others."""
+
+import asyncio
+import threading
+from collections.abc import Sequence
+
+import pytest
+
+from quorate.runtime.coalescer import Combined
+
+PATIENCE = 10.0
+
+
+class Work:
+    """A batch function that multiplies each item by ten. It blocks until `go_on` is set."""
+
+    def __init__(self) -> None:
+        self.seen: list[list[int]] = []
+        self.go_on = threading.Event()
+
+    def __call__(self, asked: Sequence[int]) -> list[int | Exception]:
+        self.seen.append(list(asked))
+        assert self.go_on.wait(PATIENCE)
+        if 2 in asked:
+            raise OSError("the disk is full")
+        return [ValueError(each) if each == 3 else 10 * each for each in asked]
+
+
+async def asked_meanwhile(work: Work, combined: "Combined[int, int]", numbers: Sequence[int]) -> list[object]:
+    """Submit 0, submit `numbers` while 0 is being processed, and return all results."""
+    first = asyncio.ensure_future(combined(0))
+    while not work.seen:
+        await asyncio.sleep(0)
+    others = [asyncio.ensure_future(combined(each)) for each in numbers]
+    await asyncio.sleep(0)
+    work.go_on.set()
+    async with asyncio.timeout(PATIENCE):
+        return await asyncio.gather(first, *others, return_exceptions=True)
+
+
+def test_what_comes_meanwhile_is_done_in_one_go() -> None:
+    work = Work()
+    combined = Combined(work, limit=3)
+    answers = asyncio.run(asked_meanwhile(work, combined, (1, 4, 3, 5)))
+    assert [each for each in answers if not isinstance(each, Exception)] == [0, 10, 40, 50]
+    with pytest.raises(ValueError, match="3"):
+        raise next(each for each in answers if isinstance(each, Exception))
+    assert work.seen == [[0], [1, 4, 3], [5]]
+    # Another event loop, later.
+    assert asyncio.run(combined(6)) == 60
+
+
+def test_where_all_fail_each_is_tried_alone() -> None:
+    work = Work()
+    first, good, bad = asyncio.run(asked_meanwhile(work, Combined(work), (1, 2)))
+    assert (first, good) == (0, 10)
+    assert isinstance(bad, OSError)
+    assert work.seen == [[0], [1, 2], [1], [2]]
+
+
+def test_who_goes_away_keeps_nobody_waiting() -> None:
+    work = Work()
+    combined = Combined(work)
+
+    async def run() -> int:
+        gone = asyncio.ensure_future(combined(0))
+        while not work.seen:
+            await asyncio.sleep(0)
+        gone.cancel()
+        other = asyncio.ensure_future(combined(1))
+        await asyncio.sleep(0)
+        work.go_on.set()
+        return await asyncio.wait_for(other, PATIENCE)
+
+    assert asyncio.run(run()) == 10

@@ -1,0 +1,73 @@
+"""The environment file: shells read the same values that were written, and other values are rejected."""
+
+import json
+import stat
+import subprocess
+import sys
+
+import pytest
+
+from quorate.setup.environment_file import EnvironmentFileError, parse, read, updated, write
+
+VALUES = {
+    "PLAIN": "postgresql://quorate:p%40ss@[::1]:5432/quorate?sslmode=verify-full",
+    "EMPTY": "",
+    "SPACES": " two  words ",
+    "SHELL": "$HOME `id` $(id) ; & | < > * ~ # !x",
+    "QUOTES": """it's "so" \\" \\n \\\\""",
+    "LETTERS": "Größe 値",
+}
+DUMP = "import json, os; print(json.dumps(dict(os.environ)))"
+
+
+def sourced(path):
+    script = 'set -a; . "$1"; exec "$2" -c "$3"'
+    command = ["sh", "-c", script, "sh", str(path), sys.executable, DUMP]
+    return json.loads(subprocess.run(command, capture_output=True, check=True, text=True, env={}).stdout)
+
+
+def test_shells_and_we_read_what_was_written(tmp_path):
+    path = tmp_path / "new" / "site.env"
+    write(path, updated("# The site.\n", VALUES))
+    assert stat.S_IMODE(path.stat().st_mode) == 0o600
+    assert read(path) == VALUES
+    environment = sourced(path)
+    assert {name: environment[name] for name in VALUES} == VALUES
+    assert [file.name for file in path.parent.iterdir()] == ["site.env"]
+
+
+def test_an_update_leaves_the_rest_as_it_was():
+    text = "# Ours.\nA=1\n\nB='old'\n# B=no\n"
+    assert updated(text, {"B": "new", "C": "3"}) == "# Ours.\nA=1\n\nB=new\n# B=no\nC=3\n"
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("A=1\nexport B=2", "line 2: must be NAME=VALUE"),
+        ("A = 1", "line 1: must be NAME=VALUE"),
+        ("A=1\nA=2", "line 2: A is set a second time"),
+        ("A=top$secret", "line 1: A must be in 'single quotes'"),
+        ("A=top secret", "line 1: A must be in 'single quotes'"),
+        ('A="top$secret"', "line 1: A must be in 'single quotes'"),
+        ("A='top'secret", "line 1: A must be in 'single quotes'"),
+        ("A=top#secret", "line 1: A must be in 'single quotes'"),
+    ],
+)
+def test_what_others_read_differently_is_refused(text, words):
+    with pytest.raises(EnvironmentFileError, match=words) as caught:
+        parse(text, "site.env")
+    assert "secret" not in str(caught.value)
+
+
+def test_a_value_of_several_lines_is_refused():
+    with pytest.raises(EnvironmentFileError, match="KEY must be one line"):
+        updated("", {"KEY": "a\nB=2"})
+
+
+def test_errors_name_the_file(tmp_path):
+    with pytest.raises(EnvironmentFileError, match=r"gone\.env cannot be read: No such file"):
+        read(tmp_path / "gone.env")
+    (tmp_path / "file").write_text("")
+    with pytest.raises(EnvironmentFileError, match="cannot be written"):
+        write(tmp_path / "file" / "site.env", "")

@@ -1,0 +1,55 @@
+"""The Prometheus and Grafana files agree with each other and with the coordinator's metrics."""
+
+import json
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from django.test import Client
+
+from product import ROOT
+from quorate.audit import services as audit
+from tests.services import programs
+
+FILES = ROOT / "quorate" / "setup" / "monitoring"
+ALERTS, DASHBOARD = FILES / "alerts.yml", FILES / "dashboard.json"
+
+
+def promtool(*arguments: str) -> str:
+    done = subprocess.run(
+        programs.promtool().command("promtool", *arguments), capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+@pytest.mark.slow
+def test_the_alerts_call_somebody_when_they_should(tmp_path: Path) -> None:
+    shutil.copy(ALERTS, tmp_path)
+    shutil.copy(Path(__file__).parent / "alerts.test.yml", tmp_path)
+    assert "SUCCESS: 15 rules found" in promtool("check", "rules", str(tmp_path / "alerts.yml"))
+    promtool("test", "rules", str(tmp_path / "alerts.test.yml"))
+
+
+def test_the_dashboard_asks_what_prometheus_understands(tmp_path: Path) -> None:
+    panels = json.loads(DASHBOARD.read_text())["panels"]
+    asked = [target["expr"] for panel in panels for target in panel["targets"]]
+    rules = [{"record": f"panel:{number}", "expr": each} for number, each in enumerate(asked)]
+    # JSON is YAML.
+    (tmp_path / "panels.yml").write_text(json.dumps({"groups": [{"name": "panels", "rules": rules}]}))
+    assert f"SUCCESS: {len(asked)} rules found" in promtool("check", "rules", str(tmp_path / "panels.yml"))
+
+
+@pytest.mark.django_db
+def test_every_figure_that_they_name_is_given() -> None:
+    # The time of the newest checkpoint is given once there is one.
+    audit.record(actor="system:test", act="thing.made", subject="thing:1", detail={})
+    audit.checkpoint()
+    given = set(re.findall(r"^# TYPE (quorate_\w+)", Client().get("/metrics").content.decode(), re.M))
+    for file in (ALERTS, DASHBOARD):
+        named = {
+            re.sub(r"_(sum|count|bucket)$", "", each) for each in re.findall(r"quorate_\w+", file.read_text())
+        }
+        assert named <= given, file

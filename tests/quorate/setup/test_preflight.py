@@ -1,0 +1,141 @@
+"""The preflight checks of `quorate setup` name what is wrong and leave the machine unchanged."""
+
+import os
+import socket
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+
+from quorate.setup.__main__ import main
+
+GOOD = {
+    "--url": "https://quorate.example.com",
+    "--organisation": "Example Ltd",
+    "--admin": "ann",
+    "--database-name": "refusals",
+}
+
+
+@pytest.fixture
+def setup(tmp_path, monkeypatch, capsys):
+    """A function that runs the command in an empty folder, checks that it created nothing, and returns its
+    output.
+    """
+    monkeypatch.setenv("DATABASE_ADMIN_URL", os.environ["DATABASE_URL"])
+    monkeypatch.delenv("DATABASE_URL")
+
+    def run(**changes):
+        options = GOOD | {"--env": tmp_path / "etc" / "site.env", "--units": tmp_path / "units"}
+        options |= {f"--{name}": value for name, value in changes.items()}
+        words = [str(word) for pair in options.items() if pair[1] is not None for word in pair]
+        assert main(words) == 1
+        assert not list(tmp_path.iterdir())
+        printed = capsys.readouterr()
+        assert not printed.out
+        assert len(printed.err.splitlines()) == 1
+        return printed.err
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("url", "words"),
+    [
+        ("https://203.0.113.7", "must have a host name"),
+        ("https://[2001:db8::1]:8443", "must have a host name"),
+        ("http://quorate.example.com", "must be an https:// address"),
+        ("https://quorate.example.com/site", "takes scheme and host"),
+        ("https://quorate.example.com:x", "takes scheme and host"),
+        ("https://under_score.example.com", "takes scheme and host"),
+    ],
+)
+def test_an_address_that_cannot_work(setup, url, words):
+    assert words in setup(url=url)
+
+
+def test_all_that_is_missing_is_named_at_once(setup):
+    assert "give --url, --organisation, --admin: there is no terminal" in setup(
+        url=None, organisation=None, admin=None
+    )
+
+
+def test_no_redis(setup, monkeypatch):
+    with socket.socket() as taken:
+        taken.bind(("127.0.0.1", 0))  # and does not listen
+        port = taken.getsockname()[1]
+        assert f"Redis (127.0.0.1, port {port}) does not answer" in setup(redis=f"redis://127.0.0.1:{port}/0")
+
+
+def test_a_wrong_password_of_redis_is_not_shown(setup, monkeypatch):
+    monkeypatch.setenv("REDIS_URL", os.environ["REDIS_URL"].replace("redis://:", "redis://:wrong"))
+    said = setup()
+    assert "wants another password" in said
+    assert "wrong" not in said
+
+
+def test_passwords_do_not_belong_on_a_command_line(setup):
+    assert "set REDIS_URL in the environment" in setup(redis=os.environ["REDIS_URL"])
+
+
+def test_no_postgres(setup, monkeypatch):
+    with socket.socket() as taken:
+        taken.bind(("127.0.0.1", 0))
+        port = taken.getsockname()[1]
+        monkeypatch.setenv("DATABASE_ADMIN_URL", f"postgresql://u:secret@127.0.0.1:{port}/postgres")
+        said = setup()
+    assert f"Postgres (127.0.0.1, port {port}) lets nobody in" in said
+    assert "secret" not in said
+
+
+@pytest.mark.parametrize(
+    ("change", "words"),
+    [
+        (lambda url: url.replace("quorate:", "quorate:wrong"), "password authentication failed"),
+        (lambda url: "mysql://root:wrong@localhost/x", "must be a postgresql:// address"),
+        (lambda url: f"{url}?sslmood=wrong", "has an option behind ? that libpq does not know"),
+    ],
+)
+def test_a_wrong_address_of_postgres_is_not_shown(setup, monkeypatch, change, words):
+    monkeypatch.setenv("DATABASE_ADMIN_URL", change(os.environ["DATABASE_ADMIN_URL"]))
+    said = setup()
+    assert words in said
+    assert "wrong" not in said
+
+
+def test_a_database_of_somebody_else_is_left_alone(setup):
+    role = urlsplit(os.environ["DATABASE_ADMIN_URL"]).username
+    assert f"has a role {role} already" in setup(**{"database-name": role})
+    assert "has a database postgres already" in setup(**{"database-name": "postgres"})
+
+
+def test_a_port_that_is_taken(setup):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        assert f"port {port} of 127.0.0.1: Address already in use" in setup(port=port)
+
+
+def test_a_caddy_that_serves_others_is_left_alone(setup, tmp_path_factory):
+    read = tmp_path_factory.mktemp("caddy") / "Caddyfile"
+    read.write_text("shop.example.com {\n\tfile_server\n}\n")
+    assert f"{read} serves other sites already" in setup(caddy=read)
+    assert read.read_text().startswith("shop")
+    assert "install Caddy" in setup(caddy=read.parent / "missing" / "Caddyfile")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to be somebody else")
+def test_who_may_not_write_there_is_told_so(tmp_path, monkeypatch, capsys):
+    os.seteuid(65534)
+    try:
+        assert main(["--env", "/etc/quorate-refused/site.env"]) == 1
+    finally:
+        os.seteuid(0)
+    assert "/etc/quorate-refused cannot be written: run this as root" in capsys.readouterr().err
+
+
+def test_services_must_see_what_they_start(monkeypatch, capsys):
+    monkeypatch.setattr("product.ROOT", Path("/root/quorate"))
+    assert main(["--env", "/etc/quorate-refused/site.env"]) == 1
+    assert (
+        "services cannot see /root/quorate/bin/quorate: install Quorate elsewhere" in capsys.readouterr().err
+    )

@@ -1,0 +1,96 @@
+"""Tests of signing cost, counted in SQLite VM steps: it must not grow with the node's history."""
+
+from dataclasses import replace
+
+import pytest
+
+from signers.store.evidence import EvidencePair
+from signers.store.notification_log import Letter
+from signers.store.requests import ASK, RequestRecord
+from signers.store.rows import insert
+from signers.store.store import Store
+from signers.workflow import decisions
+from signers.workflow.node import open_store
+from tests.signers.fake_coordinator import SUCCEEDED
+from tests.signers.test_event_commits import connection_of
+from tests.signers.test_signing import TEXT, settle, sign
+from tests.signers.test_spending_limits import DAILY, pay
+from tests.signers.world import World
+
+PAST = 2000
+RECORD = RequestRecord("", "", "", "", "i" * 100, "", "", "", "", "", ASK, "", "")
+
+
+def give_a_past(store: Store) -> None:
+    """Fill the store with closed requests and all the rows that they leave."""
+    own, now = store.card().node_id, store.now()
+    with store.database.transaction():
+        for number in range(PAST):
+            digest = f"{number:064x}"
+            store.requests.save(replace(RECORD, digest=digest, state="Succeeded"))
+            about = {"digest": digest, "node_id": own}
+            said = {**about, "decision": "approve"}
+            paid = {"position": 0, "vault_id": "other", "time": now, "slots": "[]", "paid": "[]"}
+            for table, row in {
+                "decisions": {**said, "approval": "", "origin": "rule", "delivered": 1},
+                "passkey_votes": {**said, "vote": "", "code": ""},
+                "payments": {"digest": digest, **paid},
+                "letters": vars(Letter(digest)),
+                "introductions": {**about, "introducer": own, "word": "", "delivered": 1},
+                "audit_words": {"verdict": "old", "sequence": number, "word": "", "delivered": 1},
+                "evidence": {**vars(EvidencePair(digest, "seen", 0, 1, b"", b"")), "delivered": 1},
+                "slots": {"slot": digest, "digest": digest},
+            }.items():
+                insert(store.database, table, row)
+
+
+@pytest.mark.paired
+def test_a_payment_costs_no_more_after_thousands(keyed: World) -> None:
+    for name in "ab":
+        (keyed.state(name) / "policy.toml").write_text(DAILY)
+    steps: list[None] = []
+    connection_of(keyed.nodes["a"]).set_progress_handler(lambda: steps.append(None), 1)
+
+    def cost(nonce: int) -> int:
+        steps.clear()
+        settle(keyed, request := pay(keyed, 1, nonce))
+        # As after a call that failed.
+        keyed.store("a").unsent.again()
+        keyed.sync("a")
+        assert request.state == SUCCEEDED
+        return len(steps)
+
+    young = cost(1)
+    give_a_past(keyed.store("a"))
+    # One question that goes through a table takes several steps for each row.
+    assert 0 < cost(2) < young + PAST
+
+
+def test_r35_nothing_is_written_down_of_what_pays_nothing(keyed: World) -> None:
+    sign(keyed, request := keyed.ask.sign(TEXT), "a", "b")
+    assert request.state == SUCCEEDED
+    assert keyed.store("a").database.rows("SELECT * FROM payments") == []
+
+
+@pytest.mark.parametrize("way", ["saved", "saved_by_another", "open_again", "refuse", "enter_attempt"])
+def test_n06_all_text_of_open_requests_counts_though_it_is_not_read_each_time(world: World, way: str) -> None:
+    requests, most = world.store("a").requests, decisions.MAX_OPEN_REQUESTS
+    requests.save(replace(RECORD, digest="over", state="Failed"))
+    assert requests.fewer_than(most, 100)
+    match way:
+        case "saved":
+            requests.save(RECORD)
+        case "saved_by_another":
+            other = open_store(world.state("a"))
+            other.requests.save(RECORD)
+            other.close()
+        case "open_again":
+            requests.open_again("over")
+        case "refuse":
+            requests.refuse("over", "code", "message")
+        case "enter_attempt":
+            requests.enter_attempt("over", 1)
+    assert not requests.fewer_than(most, 100)
+    for digest in ("", "over"):
+        requests.close(digest, "Failed")
+    assert requests.fewer_than(most, 100)

@@ -1,0 +1,272 @@
+"""Tests of private key formats: each gives the key that its wallet shows, and no public value is accepted as
+a private key.
+"""
+
+import json
+from base64 import b64encode
+from pathlib import Path
+
+import pytest
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import (
+    BestAvailableEncryption,
+    Encoding,
+    NoEncryption,
+    PrivateFormat,
+    PublicFormat,
+)
+from embit import bip32 as independent
+from embit import ec as independent_ec
+from nacl.signing import SigningKey
+
+from chains.wallet_chains import chain_named
+from mpc.base58 import b58encode, b58encode_check
+from mpc.curves import ED25519, SECP256K1
+from mpc.xprv import ExtendedPrivateKey
+from mpc.xpub import COBO, ExtendedPublicKey
+from signers.errors import NodeError
+from signers.hd_keys import ed25519_seed, parse_path
+from signers.private_key_formats import read_private_key
+from signers.wallets.chain_key_formats import import_private_key, write_private_key
+from tests.sample_files import given
+from tests.signers.test_cli import as_key_file, run
+from tests.signers.world import VAULT, World
+
+SECP, ED = SECP256K1.name, ED25519.name
+WALLET = independent.HDKey.from_seed(b"\x01" * 32).derive("m/84h/0h/0h")
+SECRET = WALLET.key.secret
+SEED = bytes.fromhex("9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60")  # RFC 8032, 7.1
+PAIR = SEED + SigningKey(SEED).verify_key.encode()
+SCALAR = b"\x06" * 32
+MNEMONIC = "abandon " * 11 + "about"
+OWN = ExtendedPrivateKey(ExtendedPublicKey(ED, ED25519.base_multiply(SCALAR).encoded, b"\x07" * 32), SCALAR)
+
+
+def pkcs8(curve: str, encoding: Encoding = Encoding.PEM, password: str = "") -> bytes:
+    key = (
+        ec.derive_private_key(int.from_bytes(SECRET, "big"), ec.SECP256K1())
+        if curve == SECP
+        else Ed25519PrivateKey.from_private_bytes(SEED)
+    )
+    lock = BestAvailableEncryption(password.encode()) if password else NoEncryption()
+    return key.private_bytes(encoding, PrivateFormat.PKCS8, lock)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        SECRET.hex(),
+        f"0x{SECRET.hex().upper()}",
+        f"\ufeff  0x{SECRET.hex()}\r\n",
+        WALLET.key.wif(),
+        independent_ec.PrivateKey(SECRET, compressed=False).wif(),
+        b58encode_check(b"\xef" + SECRET + b"\x01"),
+        WALLET.to_base58(),
+        WALLET.to_base58(bytes.fromhex("04b2430c")),
+        f"secp256k1 m {WALLET.to_base58()}",
+        pkcs8(SECP).decode(),
+        pkcs8(SECP).decode().replace("\n", "\r\n"),
+        pkcs8(SECP, Encoding.DER).hex(),
+        b64encode(pkcs8(SECP, Encoding.DER)).decode(),
+    ],
+)
+def test_one_key_of_secp256k1_in_all_its_forms(text: str) -> None:
+    key = read_private_key(text, SECP)
+    assert (key.secret, key.public_key) == (SECRET, WALLET.get_public_key().sec())
+    assert key.chain_code == (WALLET.chain_code if "prv" in text else b"")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        SEED.hex(),
+        f"0x{SEED.hex()}\n",
+        PAIR.hex(),
+        b58encode(PAIR),
+        json.dumps(list(PAIR)),
+        json.dumps(list(PAIR), indent=2),
+        pkcs8(ED).decode(),
+        b64encode(pkcs8(ED, Encoding.DER)).decode(),
+    ],
+)
+def test_one_key_of_ed25519_in_all_its_forms(text: str) -> None:
+    assert read_private_key(text, ED).public_key == SigningKey(SEED).verify_key.encode()
+
+
+@pytest.mark.parametrize(
+    ("chain", "kind", "address"),
+    [
+        ("EVM", "", "0x9858EfFD232B4033E47d90003D41EC34EcaEda94"),
+        ("SVM", "", "HAgk14JpMQLgt6rVgv7cBQFJWFto5Dqxi472uT3DKpqk"),
+        ("BTC", "taproot", "bc1p5cyxnuxmeuwuvkwfem96lqzszd02n6xdcjrs20cac6yqjjwudpxqkedrcr"),
+        ("BTC", "native_segwit", "bc1qcr8te4kr609gcawutmrza0j4xv80jy8z306fyu"),
+    ],
+)
+def test_a_mnemonic_gives_the_address_that_the_chains_wallets_show(
+    chain: str, kind: str, address: str
+) -> None:
+    on = chain_named(chain, kind, imported=True)
+    assert address in import_private_key(on, f" {MNEMONIC.title()}\r\n").shown()
+
+
+def test_a_path_behind_a_text_says_which_key_is_meant() -> None:
+    wallet = independent.HDKey.from_seed(b"\x02" * 32)
+    for path in ("m/44'/60'/0'", "m/44h/60H/0h/0/3", "m"):
+        expected = wallet.derive(path.replace("'", "h").replace("H", "h"))
+        key = read_private_key(f"{wallet.to_base58()} {path}", SECP)
+        assert (key.secret, key.chain_code) == (expected.key.secret, expected.chain_code)
+    assert read_private_key(f"{MNEMONIC} m/44'/60'/0'/0/0", SECP).shown().count("0x9858EfFD232B4033")
+    # SLIP-0010, test vector 1 for ed25519.
+    for path, seed in (
+        ("m", "2b4be7f19ee27bbf30c667b642d5f4aa69fd169872f8fc3059c08ebae2eb19e7"),
+        ("m/0h/1h/2h/2h", "30d1dc7e5fc04c31219ab25a27ae00b50f6fd66622f6e9c913253d6511d1e662"),
+    ):
+        assert ed25519_seed(bytes(range(16)), parse_path(path)).hex() == seed
+
+
+def test_what_goes_out_comes_in_again() -> None:
+    for chain, kind in (("EVM", ""), ("SVM", ""), ("BTC", "taproot"), ("BTC", "native_segwit")):
+        on = chain_named(chain, kind, imported=True)
+        root = OWN if chain == "SVM" else ExtendedPrivateKey.parse(WALLET.to_base58(), SECP)
+        key = import_private_key(on, write_private_key(on, root), "scalar")
+        assert key.secret == root.secret
+    key = read_private_key(f"ed25519 m {OWN.encode()}", ED)
+    assert (key.secret, key.chain_code) == (OWN.secret, OWN.public.chain_code)
+
+
+def test_a_root_key_of_cobos_tools_comes_in_with_its_children() -> None:
+    cobo = OWN.with_rule(COBO)
+    assert cobo.encode().startswith("cprv")
+    for path, key in (("m", cobo), ("m/44/501", cobo.derive((44, 501)))):
+        found = read_private_key(f"{cobo.encode()} {path}", ED)
+        assert (found.secret, found.chain_code) == (key.secret, key.public.chain_code)
+
+
+PUBLIC = WALLET.get_public_key()
+REFUSED = {
+    "extended public key": (WALLET.to_public().to_base58(), OWN.public.encode()),
+    "public key": (
+        PUBLIC.sec().hex(),
+        b58encode(PAIR[32:]),
+        Ed25519PrivateKey.from_private_bytes(SEED)
+        .public_key()
+        .public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
+        .decode(),
+    ),
+    "address": (
+        "0x9858EfFD232B4033E47d90003D41EC34EcaEda94",
+        "HAgk14JpMQLgt6rVgv7cBQFJWFto5Dqxi472uT3DKpqk",
+        "BC1QCR8TE4KR609GCAWUTMRZA0J4XV80JY8Z306FYU",
+        "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2",
+        "3J98t1WpEZ73CNmQviecrnyiWrnqRhWNLy",
+    ),
+    "do not belong together": (b58encode(SEED + SEED), json.dumps(list(SEED + SEED))),
+    "password": (
+        pkcs8(ED, password="x").decode(),
+        '{"crypto": {}, "version": 3}',
+        "6PRVWUbkzzsbcVac2qwfssoUJAN1Xhrg6bNk8J7Nzm5H7kxEbn2Nh2ZoGg",
+    ),
+    "are no mnemonic": (MNEMONIC.replace("about", "abandon"), "my secret"),
+    "out of the range": ("00" * 32, SECP256K1.order.to_bytes(32, "big").hex()),
+    "63 hex digits": ("5" * 63,),
+    "can be read": (
+        "",
+        "hunter2",
+        b58encode_check(b""),
+        WALLET.to_base58()[:-1],
+        WALLET.key.wif()[:-1],
+        "[1, 2]",
+        "[a]",
+        "[300]",
+    ),
+    "no keys below it": (f"{WALLET.key.wif()} m/0",),
+}
+
+
+@pytest.mark.parametrize(("why", "text"), [(why, text) for why, texts in REFUSED.items() for text in texts])
+def test_n21_52_what_is_no_private_key_is_refused_by_name_and_never_quoted(why: str, text: str) -> None:
+    for curve in (SECP, ED):
+        if why == "out of the range" and curve == ED:
+            continue  # any 32 bytes are a seed
+        with pytest.raises(NodeError) as caught:
+            read_private_key(text, curve)
+        assert caught.value.code == "bad_private_key"
+        assert not text or text not in caught.value.message
+    assert why in caught.value.message or why in refusal(text, SECP)
+
+
+def refusal(text: str, curve: str) -> str:
+    with pytest.raises(NodeError) as caught:
+        read_private_key(text, curve)
+    return caught.value.message
+
+
+def test_a_key_of_the_other_curve_is_named() -> None:
+    assert "a key of secp256k1" in refusal(WALLET.key.wif(), ED)
+    assert "a key of secp256k1" in refusal(WALLET.to_base58(), ED)
+    for text in (b58encode(PAIR), pkcs8(ED).decode(), OWN.encode()):
+        assert "a key of ed25519" in refusal(text, SECP)
+    assert "the path of the key" in refusal(MNEMONIC, SECP)
+
+
+def test_hex_digits_that_could_be_a_seed_or_a_scalar_need_a_word() -> None:
+    assert "--ed25519-hex" in refusal(SCALAR.hex(), ED)
+    assert read_private_key(SCALAR.hex(), ED, ed25519_hex="scalar").secret == SCALAR
+    seed = read_private_key(SCALAR.hex(), ED, ed25519_hex="seed")
+    assert seed.public_key == SigningKey(SCALAR).verify_key.encode()
+    # Above the group's order it cannot be a scalar; a public key is the one thing that it could be besides.
+    assert "is it a public key" not in read_private_key(SEED.hex(), ED).form
+    assert "is it a public key" in read_private_key(PAIR[32:].hex(), ED).form
+    with pytest.raises(NodeError, match="out of the range"):
+        read_private_key(SEED.hex(), ED, ed25519_hex="scalar")
+
+
+@pytest.mark.slow
+def test_import_bring_shows_the_key_and_says_where_it_is_already(world: World) -> None:
+    folder = as_key_file(world, "a")
+    bring = ("import", "bring", VAULT, "--curve", SECP)
+    first = run(folder, *bring, input=f"0x{SECRET.hex()}\r\n")
+    assert json.loads(first.stdout)["keys"][0]["root_key"] == PUBLIC.sec().hex()
+    assert PUBLIC.sec().hex() in first.stderr
+    assert "waits" not in first.stderr
+    again = run(folder, "import", "bring", f"{{{VAULT.upper()}}}", *bring[3:], input=pkcs8(SECP).decode())
+    assert again.stdout == first.stdout
+    assert f"it waits for an Import into vault {VAULT}" in again.stderr
+    assert len(world.store("a").private_keys.all()) == 1
+    for encoding, words in (("utf-16", "is saved as UTF-16"), ("latin-1", "is not UTF-8")):
+        typed = f"{SECRET.hex()}\u00fc\n".encode(encoding)
+        assert f"bad_encoding: the private key {words}" in run(folder, *bring, input=typed).stderr
+    assert "Treasury is no id" in run(folder, "import", "bring", "Treasury").stderr
+
+
+@pytest.mark.parametrize(
+    ("chain", "files"),
+    [
+        (chain, files)
+        for chain, *names in (
+            ("EVM", "evm-xprv.key", "evm-xpub-is-public.key", "private-key-0x-crlf.txt"),
+            (
+                "SVM",
+                "solana-address-is-public.key",
+                "solana-exported-by-quorate.key",
+                "ed25519-seed-rfc8032.hex",
+            ),
+        )
+        for files in given(*names)
+    ],
+)
+def test_keys_that_people_really_have(chain: str, files: list[Path]) -> None:
+    on = chain_named(chain, imported=True)
+    texts = [path.read_bytes().decode() for path in files]
+    if chain == "EVM":
+        for text in (texts[0], texts[2]):
+            assert "0x6370eF2f4Db3611D657b90667De398a2Cc2a370C" in import_private_key(on, text).shown()
+        assert "extended public key" in refusal(texts[1], SECP)
+        return
+    assert "Solana address" in refusal(texts[0], ED)
+    assert "--ed25519-hex" in refusal(texts[1], ED)
+    assert "--ed25519-hex" in refusal(texts[2], ED)
+    exported, seed = (import_private_key(on, texts[1], "scalar"), import_private_key(on, texts[2], "seed"))
+    assert "GyGKxMyg1p9SsHfm15MkNUu1u9TN2JtTspcdmrtGUdse" in exported.shown()
+    assert seed.public_key.hex().startswith("d03688669ac2")

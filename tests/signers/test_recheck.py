@@ -1,0 +1,107 @@
+"""Tests of rechecking requests: a running node applies every relevant change at once.
+
+A node caches the documents that it has parsed. It caches a verdict only while the verdict's inputs are
+unchanged.
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from signers.checks import CheckedRequest
+from signers.store.cache import Kept
+from signers.store.database import open_database
+from signers.store.shares import Quarantine
+from signers.store.store import Store
+from tests.signers.vault_history import MAIN, VAULT, Lineage, now_ms, refusal
+from wire.freeze import Freeze
+
+pytestmark = pytest.mark.slow
+
+Change = Callable[[Lineage, Store], object]
+
+
+def frozen(vault: Lineage, store: Store) -> None:
+    holder = vault.members["b"]
+    store.freezes.keep(Freeze(VAULT, holder.card, now_ms(), "").signed_by(holder.identity.sign))
+
+
+def later_set(vault: Lineage, store: Store) -> None:
+    made = vault.run(vault.refresh(), "bc", unseen="a")
+    store.anchors.trust(made.certificate, VAULT, vault.members["a"].data_key, group_id=MAIN)
+
+
+def later_card(vault: Lineage, store: Store) -> None:
+    member = vault.members["x"]
+    unsigned = replace(member.card, version=2, signature=b"")
+    store.cards.saw(replace(unsigned, signature=member.identity.sign(unsigned.signed_bytes())))
+
+
+CHANGES: dict[str, Change] = {
+    "unpinned_node": lambda vault, store: store.pins.remove(vault.id("x")),
+    "pin_tampered": lambda vault, store: store.database.execute("UPDATE pins SET label = 'other'"),
+    "anchor_tampered": lambda vault, store: store.database.execute("UPDATE anchors SET pinned_by = 'other'"),
+    "revoked_node": lambda vault, store: store.anchors.revoke(VAULT, vault.id("x")),
+    "card_rolled_back": later_card,
+    "frozen": frozen,
+    "unknown_policy": lambda vault, store: store.anchors.change_policy(
+        vault.change_policy(required_approvals=3).intent, vault.members["a"].data_key
+    ),
+    "source_superseded": later_set,
+    "source_retired": lambda vault, store: store.anchors.retire(VAULT, [vault.sets[MAIN].retired()]),
+    "quarantined": lambda vault, store: store.shares.set_quarantine(
+        Quarantine(VAULT, "main", 2, "rolled_back", "ask for a Refresh", 1)
+    ),
+}
+
+
+@pytest.mark.parametrize("code", CHANGES)
+def test_r5_r6_r12_what_another_process_writes_counts_at_once(vault: Lineage, code: str) -> None:
+    proposal = vault.share_to("signing-2", "xy", 2)
+    documents = vault.documents(proposal)
+    assert vault.judge("a", proposal).voter
+    command_line = Store(open_database(vault.folder("a")))
+    try:
+        CHANGES[code](vault, command_line)
+    finally:
+        command_line.close()
+    assert refusal(lambda: vault.judge("a", proposal, **vars(documents))) == code
+
+
+@pytest.mark.parametrize(
+    "code",
+    ["anchor_tampered", "frozen", "pin_tampered", "quarantined", "source_retired", "source_superseded"],
+)
+def test_r5_r6_r12_it_counts_for_signatures_too(vault: Lineage, code: str) -> None:
+    """Of them the node keeps who decides, as long as its store says the same."""
+    proposal = vault.sign()
+
+    def judge() -> CheckedRequest:
+        return vault.judge("a", proposal, certificates=(), decrees=())
+
+    assert judge().by_code
+    command_line = Store(open_database(vault.folder("a")))
+    try:
+        CHANGES[code](vault, command_line)
+    finally:
+        command_line.close()
+    if code == "quarantined":
+        assert not judge().by_code
+    else:
+        assert refusal(judge) == code
+
+
+def test_nothing_is_kept_that_rests_on_what_was_taken_back(vault: Lineage) -> None:
+    store = vault.members["a"].store
+    kept = Kept[str](store.database)
+
+    def fail() -> None:
+        with store.database.transaction():
+            store.pins.remove(vault.id("x"))
+            assert kept.get("x", lambda: "unpinned") == "unpinned"
+            raise ZeroDivisionError
+
+    with pytest.raises(ZeroDivisionError):
+        fail()
+    assert kept.get("x", lambda: "pinned") == "pinned"

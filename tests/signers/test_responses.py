@@ -1,0 +1,85 @@
+"""Tests of parsing the coordinator's responses: every field is validated and the size is limited (R8)."""
+
+from base64 import b64encode
+from typing import Any
+
+import pytest
+
+from mpc.certificate import MAX_CERTIFICATE_BYTES
+from signers.coordinator.responses import Documents
+from signers.store.requests import ASK, MAX_OPEN_REQUESTS, NOTICE, RequestRecord
+from tests.signers.vault_history import SIGNING, Lineage
+from wire.canonical_json import parse_json
+from wire.fields import WireError
+
+
+def shown(vault: Lineage, **changes: Any) -> Documents:
+    """Return the documents that a node receives from an honest coordinator, with optional changes."""
+    vault.decrees = [vault.decree(vault.decide(vault.change_role(SIGNING), *"abde"))]
+    documents = vault.documents(vault.decide(vault.refresh(), "a"))
+    texts = {name: value for name, value in vars(documents).items() if isinstance(value, str)}
+    del texts["signed_request"]  # A coordinator leaves it out where there is none.
+    sent = {**texts, "decisions": list(documents.decisions), **parse_json(documents.proofs().encode())}
+    return Documents.from_json({**sent, **changes}, "documents")
+
+
+def test_documents_arrive_as_they_were_sent(vault: Lineage) -> None:
+    documents = shown(vault)
+    assert len(documents.certificates) == 3
+    assert len(documents.decrees) == 1
+    record = RequestRecord(
+        documents.digest,
+        "",
+        "",
+        "",
+        documents.intent,
+        documents.manifest,
+        documents.source_manifest,
+        documents.policy,
+        documents.new_policy,
+        documents.proofs(),
+        ASK,
+        "",
+        "",
+    )
+    kept = record.documents()
+    assert kept.decisions == ()
+    assert (kept.certificates, kept.decrees) == (documents.certificates, documents.decrees)
+
+
+@pytest.mark.parametrize(
+    ("field", "value"),
+    [
+        ("intent", "x" * ((1 << 19) + 1)),
+        ("manifest", "x" * ((1 << 20) + 1)),
+        ("policy", ""),
+        ("certificates", [""] * ((1 << 14) + 1)),
+        ("decrees", [{}] * ((1 << 12) + 1)),
+        ("decisions", [{}] * 257),
+        ("certificates", "none"),
+        ("decrees", [{}]),
+    ],
+)
+def test_documents_have_an_upper_size(vault: Lineage, field: str, value: Any) -> None:
+    with pytest.raises(WireError):
+        shown(vault, **{field: value})
+
+
+def test_a_certificate_that_is_none_is_empty(vault: Lineage) -> None:
+    huge = b64encode(bytes(MAX_CERTIFICATE_BYTES + 1)).decode()
+    assert shown(vault, certificates=[huge, "no base64!", None]).certificates == (b"", b"", b"")
+
+
+@pytest.mark.slow
+def test_r17_what_was_told_is_kept_but_not_without_end(vault: Lineage) -> None:
+    """An old holder needs the request to know which shares its outcome retires; a liar could send many."""
+    requests = vault.members["c"].store.requests
+    for number in range(MAX_OPEN_REQUESTS + 5):
+        digest = f"{number:064x}"
+        requests.save(
+            RequestRecord(digest, "", "", "", "", "", "", "", "", "", NOTICE, "", "", received_at=number)
+        )
+        requests.close(digest, "Succeeded")
+    kept = requests.all(open_only=False)
+    assert len(kept) == MAX_OPEN_REQUESTS
+    assert kept[-1].digest == f"{MAX_OPEN_REQUESTS + 4:064x}"

@@ -1,0 +1,251 @@
+"""Tests of what the wallet signer and the user's device refuse, whatever the coordinator tells them."""
+
+import time
+from hashlib import sha256
+from pathlib import Path
+from typing import Any
+from uuid import uuid4
+
+import jwt
+import pytest
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+
+from signers.errors import NodeError, Refusal
+from signers.rooms.key_store import Keys
+from signers.rooms.relay_client import HttpRelay
+from signers.store.database import Database, PerThread, open_database
+from signers.store.encryption import DataKey
+from signers.store.schema import bring_forward
+from signers.wallets.authorization import admit
+from signers.wallets.device import Device, Wish
+from signers.wallets.records import Book
+from signers.wallets.rules import load_rules
+from signers.wallets.sync_messages import Call
+from wire.wallet_order import DOMAIN, Invitation, Operation, WalletOrder
+
+ENVIRONMENT, WALLET, SET = str(uuid4()), str(uuid4()), "ab" * 32
+NOW = int(time.time())
+KEY, STRANGER = Ed25519PrivateKey.generate(), Ed25519PrivateKey.generate()
+
+
+def rules_text(*operations: str, ceremonies: int = 2) -> str:
+    public_key = KEY.public_key().public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+    return f'''version = 1
+[[environment]]
+id = "{ENVIRONMENT}"
+operations = {list(operations)}
+ceremonies_per_token = {ceremonies}
+[[environment.issuer]]
+name = "shop"
+algorithm = "EdDSA"
+public_key = """
+{public_key}"""
+'''
+
+
+def token(key: Ed25519PrivateKey = KEY, **changes: Any) -> str:
+    claims = {
+        "iss": "shop",
+        "sub": "alice",
+        "jti": uuid4().hex,
+        "exp": NOW + 600,
+        "environment_id": ENVIRONMENT,
+    }
+    return jwt.encode(claims | changes, key, algorithm="EdDSA")
+
+
+def order(operation: Operation = Operation.REFRESH, **changes: Any) -> WalletOrder:
+    made = {"threshold": 2, "client_ids": ("phone",), "server_shares": 1} if operation.makes_shares else {}
+    fields: dict[str, Any] = {
+        "operation": operation,
+        "environment_id": ENVIRONMENT,
+        "wallet_id": WALLET,
+        "room_id": str(uuid4()),
+        "chain": "EVM",
+        "share_set": "" if operation is Operation.CREATE else SET,
+    }
+    return WalletOrder(**(fields | made | changes))
+
+
+def sign_order(message: str, **changes: Any) -> WalletOrder:
+    return order(Operation.SIGN, message_hash=sha256(message.encode()).hexdigest(), **changes)
+
+
+class Signer:
+    """Rules and records of a wallet signer that has a wallet of alice's."""
+
+    def __init__(self, folder: Path) -> None:
+        self.rules_path = folder / "wallets.toml"
+        self.rules_path.write_text(rules_text("create", "refresh", "sign"))
+        database = open_database(folder)
+        bring_forward(database)
+        self.book = Book(database)
+        self.ask(order(Operation.CREATE), token())
+
+    def ask(self, wanted: WalletOrder, text: str, message: str = "") -> None:
+        admit(Call("1", wanted, message, text), load_rules(self.rules_path), self.book, NOW)
+
+    def refusal(self, wanted: WalletOrder, text: str, message: str = "") -> str:
+        with pytest.raises(Refusal) as refused:
+            self.ask(wanted, text, message)
+        return refused.value.code
+
+
+@pytest.fixture
+def signer(tmp_path: Path) -> Signer:
+    return Signer(tmp_path)
+
+
+def test_R32_tokens_that_the_signer_does_not_take(signer: Signer) -> None:
+    """The site cannot make one: it has no issuer's key, and its own list of issuers is none of the
+    signer's."""
+    assert signer.refusal(order(), token(STRANGER)) == "token_bad_signature"
+    assert signer.refusal(order(), token(iss="site")) == "token_unknown_issuer"
+    assert signer.refusal(order(), token(exp=NOW)) == "token_expired"
+    assert signer.refusal(order(), token(environment_id=str(uuid4()))) == "token_foreign"
+    assert signer.refusal(order(), "") == "token_malformed"
+    assert signer.refusal(order(), token(sub="mallory")) == "wallet_unknown"
+    assert signer.refusal(order(wallet_id=str(uuid4())), token()) == "wallet_unknown"
+    assert signer.refusal(order(environment_id=str(uuid4())), token()) == "environment_unknown"
+    signer.ask(order(), token())
+
+
+def test_R32_a_token_starts_so_many_ceremonies(signer: Signer) -> None:
+    used, first = token(), order()
+    signer.ask(first, used)
+    signer.ask(order(), used)
+    assert signer.refusal(order(), used) == "token_used"
+    # After a crash the same ceremony is offered again.
+    signer.ask(first, used)
+    signer.ask(order(), token())
+
+
+def test_R32_a_used_token_asks_for_nothing_else_in_its_room(signer: Signer) -> None:
+    """A site that is taken over names the room again, and another message."""
+    signer.rules_path.write_text(rules_text("sign", ceremonies=1))
+    used, first = token(), sign_order("hello")
+    signer.ask(first, used, "hello")
+    other = sign_order("all my money", room_id=first.room_id)
+    assert signer.refusal(other, used, "all my money") == "token_used"
+    signer.ask(first, used, "hello")
+
+
+def test_R32_a_wallet_keeps_its_user(signer: Signer) -> None:
+    assert signer.refusal(order(Operation.CREATE), token(sub="mallory")) == "wallet_unknown"
+    signer.book.set_share_set(WALLET, SET)
+    assert signer.refusal(order(Operation.CREATE), token()) == "wallet_exists"
+
+
+def test_R18_what_is_signed_is_what_the_user_gave(signer: Signer) -> None:
+    signer.ask(sign_order("hello"), token(), "hello")
+    assert signer.refusal(sign_order("hello"), token(), "all my money") == "message_differs"
+    digest = "ab" * 32
+    assert signer.refusal(sign_order(digest, formatted=True), token(), digest) == "operation_not_allowed"
+    signer.rules_path.write_text(rules_text("sign-digest"))
+    signer.ask(sign_order(digest, formatted=True), token(), digest)
+    assert signer.refusal(sign_order("hello"), token(), "hello") == "operation_not_allowed"
+
+
+def test_without_rules_everything_is_refused(signer: Signer) -> None:
+    signer.rules_path.unlink()
+    assert signer.refusal(order(), token()) == "environment_unknown"
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("version = 1", "version = 2"),
+        ('["create"]', '["everything"]'),
+        ("ceremonies_per_token = 2", "ceremonies_per_token = 0"),
+        ("ceremonies_per_token = 2", "ceremonies_per_tokens = 2"),
+        ("EdDSA", "HS256"),
+        ("BEGIN PUBLIC", "BEGIN"),
+    ],
+)
+def test_rules_that_are_none_are_named(tmp_path: Path, before: str, after: str) -> None:
+    text = rules_text("create").replace("'", '"')
+    assert before in text
+    (tmp_path / "wallets.toml").write_text(text.replace(before, after))
+    with pytest.raises(NodeError) as refused:
+        load_rules(tmp_path / "wallets.toml")
+    assert refused.value.code == "bad_policy"
+
+
+class Site(HttpRelay):
+    """A coordinator that reports any chosen purpose for a room."""
+
+    def __init__(self) -> None:
+        super().__init__("http://127.0.0.1:1")
+        self.says = ""
+
+    def purpose(self, room_id: str) -> str:
+        return self.says
+
+
+@pytest.fixture
+def told() -> list[str]:
+    return []
+
+
+@pytest.fixture
+def phone(tmp_path: Path, told: list[str]) -> tuple[Site, Device]:
+    def connect() -> Database:
+        return open_database(tmp_path)
+
+    site = Site()
+    database = PerThread(connect)
+    bring_forward(database)
+    keys = Keys(database, DataKey(bytes(32)), domain=DOMAIN, holder="phone")
+    return site, Device(keys, site, 1, told.append)
+
+
+def refused(phone: tuple[Site, Device], wanted: WalletOrder | str, wish: Wish, *server_ids: str) -> str:
+    site, device = phone
+    site.says = (
+        Invitation(wanted, server_ids).encode().decode() if isinstance(wanted, WalletOrder) else wanted
+    )
+    room = wanted.room_id if isinstance(wanted, WalletOrder) else "room"
+    with pytest.raises(NodeError) as found:
+        device.join(room, wish)
+    return found.value.code
+
+
+def test_the_device_takes_nobodys_word_for_a_message(phone: tuple[Site, Device]) -> None:
+    assert refused(phone, sign_order("all my money"), Wish()) == "message_missing"
+    assert refused(phone, sign_order("all my money"), Wish("hello")) == "other_message"
+    assert refused(phone, sign_order("ab" * 32, formatted=True), Wish("ab" * 32)) == "other_message"
+    assert refused(phone, order(), Wish("hello")) == "other_purpose"
+    assert refused(phone, "", Wish()) == "no_invitation"
+    assert refused(phone, "{}", Wish()) == "bad_invitation"
+
+
+def test_R32_the_device_lets_nobody_have_enough_shares(phone: tuple[Site, Device]) -> None:
+    """A site that names itself as the user's other devices, or as more of the server's parties."""
+    _, device = phone
+    (own,) = device.new_parties(1)
+    crowd = order(Operation.CREATE, client_ids=(own, "site 1"), server_shares=1)
+    assert refused(phone, crowd, Wish(), "site 2") == "too_many_others"
+    crowd = order(Operation.CREATE, client_ids=(own,), server_shares=1)
+    assert refused(phone, crowd, Wish(), "site 1", "site 2") == "too_many_others"
+    # With the user's word for the other device it goes on, and finds no relay here.
+    mine = order(Operation.CREATE, client_ids=(own, "laptop"), server_shares=1)
+    assert refused(phone, mine, Wish(own=("laptop",)), "server") == "timed_out"
+    assert refused(phone, order(Operation.CREATE, client_ids=("site 1",)), Wish(), "site 2") == "not_invited"
+
+
+def test_the_device_shows_the_address_before_a_key_comes_in(
+    phone: tuple[Site, Device], told: list[str]
+) -> None:
+    wanted = order(Operation.IMPORT, share_set="")
+    wish = Wish(
+        private_key="xpub661MyMwAqRbcFtXgS5sYJABqqG9YLmC4Q1Rdap9gSE8NqtwybGhePY2gZ29ESFjqJoCu1Rupje8YtGqsefD265TMg7usUDFdp6W1EGMcet8"
+    )
+    assert (refused(phone, wanted, wish), told) == ("bad_private_key", [])
+    assert refused(phone, wanted, Wish(private_key=f"{1:064x}")) == "not_invited"
+    assert "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf" in told[0]
+
+
+def test_an_export_is_for_this_device_and_asked_for(phone: tuple[Site, Device]) -> None:
+    wanted = order(Operation.EXPORT, recipient="site")
+    assert refused(phone, wanted, Wish(export=True)) == "no_share"

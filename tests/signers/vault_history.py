@@ -1,0 +1,467 @@
+"""The history of one vault, with real nodes and certificates, for calling a node's checks directly.
+
+There is no coordinator and no ceremony runner. Ceremonies run in memory, and every participant records the
+outcome as the runner would.
+"""
+
+import copy
+import secrets
+import shutil
+import time
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from mpc.certificate import Certificate
+from mpc.dealing import Dealing
+from mpc.keyshare import KeyShare
+from signers.checks import CheckedRequest, Checks
+from signers.checks.local_policy import Policy, parse_policy
+from signers.coordinator.responses import DecreeDocuments, Documents, Start
+from signers.errors import Refusal
+from signers.store.database import open_database
+from signers.store.encryption import DataKey, KdfCost, Keyring, Secret
+from signers.store.held_keys import expected_keys
+from signers.store.identity import Identity
+from signers.store.pins import Pin
+from signers.store.requests import ASK, OPERATOR, RequestRecord
+from signers.store.store import Store
+from signers.workflow import key_import_export
+from signers.workflow.node import Node
+from wire.approval import APPROVE, Approval
+from wire.ceremony_context import protocols_of, session_context
+from wire.holder_card import HolderCard
+from wire.intent import (
+    CURVES,
+    ERASE,
+    EXPORT,
+    IMPORT,
+    KEY_GEN,
+    KEY_GEN_FROM_KEY_GROUP,
+    POLICY_CHANGE,
+    RECOVERY,
+    REFRESH,
+    RESHARE,
+    ROLE_CHANGE,
+    SIGN,
+    TYPES,
+    ExpectedKey,
+    GroupReference,
+    Intent,
+    Replacement,
+    Requester,
+    RetiredSets,
+)
+from wire.key_import_export import Importer
+from wire.manifest import Manifest
+from wire.sign_batch import Batch, BatchItem
+from wire.trust_anchor import Anchor
+from wire.vault_policy import CREATORS, VaultPolicy
+
+ORGANISATION, VAULT = "org-1", "vault-1"
+MAIN, SIGNING, SPARE = "main-1", "signing-1", "recovery-1"
+DAY = 24 * 3600 * 1000
+SECRET = Secret("password", b"correct horse battery")
+RULES = parse_policy(
+    {"version": 1, "rule": [{"types": list(TYPES), "vaults": ["*"], "action": "ask"}]}, "https://example.com"
+)
+POLICY = VaultPolicy(
+    vault_id=VAULT,
+    creators=dict.fromkeys(TYPES, CREATORS),
+    request_lifetime=DAY,
+    required_approvals=2,
+    erase_grace=DAY,
+    shared_nodes=True,
+    export_approvals=2,
+)
+
+
+def now_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+@dataclass
+class Member:
+    """A node with its unlocked store and its checks."""
+
+    store: Store
+    data_key: DataKey
+    identity: Identity
+    card: HolderCard
+    checks: Checks
+
+    @property
+    def node_id(self) -> str:
+        return self.identity.node_id
+
+    def copied(self, folder: Path) -> "Member":
+        """Return the same node with the copy of its store that is in `folder`."""
+        store = Store(open_database(folder))
+        return replace(self, store=store, checks=Checks(store, self.data_key))
+
+
+@dataclass(frozen=True)
+class HeldSet:
+    """The share set that a group currently uses."""
+
+    manifest: Manifest
+    certificate: Certificate
+    shares: dict[str, KeyShare] = field(repr=False)
+
+    def reference(self) -> GroupReference:
+        context = self.certificate.statement.context
+        manifest = self.manifest
+        return GroupReference(
+            manifest.group_id,
+            manifest.role,
+            manifest.hash(),
+            context.threshold,
+            context.receivers,
+            context.epoch,
+            self.certificate.hash(),
+        )
+
+    def retired(self) -> RetiredSets:
+        return RetiredSets(self.manifest.group_id, self.manifest.epoch, self.certificate.hash())
+
+
+@dataclass(frozen=True)
+class Proposal:
+    """A request with its manifests, policies and decisions."""
+
+    intent: Intent
+    manifest: Manifest
+    source_manifest: Manifest | None
+    policy: VaultPolicy
+    new_policy: VaultPolicy | None = None
+    decisions: tuple[Approval, ...] = ()
+
+    def but(self, **changes: Any) -> "Proposal":
+        """Return a copy with changed intent fields."""
+        return replace(self, intent=replace(self.intent, **changes))
+
+    def with_manifest(self, manifest: Manifest) -> "Proposal":
+        """Return a copy with another target manifest and a matching intent."""
+        target = replace(
+            self.intent.target,
+            role=manifest.role,
+            epoch=manifest.epoch,
+            manifest_hash=manifest.hash(),
+            threshold=manifest.threshold,
+            participants=manifest.participants,
+        )
+        return replace(self, manifest=manifest).but(target=target)
+
+
+class Lineage:
+    """A vault's nodes by name, and its groups' share sets by group id."""
+
+    def __init__(self, folder: Path, names: Sequence[str], kinds: dict[str, str] | None = None) -> None:
+        self._folder = folder
+        self.members = {name: _member(folder / name, (kinds or {}).get(name, "api")) for name in names}
+        for name in names:
+            self.pin(name, *names)
+        self.sets: dict[str, HeldSet] = {}
+        self.certificates: list[Certificate] = []
+        self.decrees: list[DecreeDocuments] = []
+        self.policy = POLICY
+        self._asked_at = 0
+
+    def close(self) -> None:
+        for member in self.members.values():
+            member.store.close()
+
+    def copied(self, folder: Path) -> "Lineage":
+        """Return a copy of this history in another folder. The original must be closed."""
+        shutil.copytree(self._folder, folder)
+        other = copy.copy(self)
+        other._folder = folder
+        other.members = {name: member.copied(folder / name) for name, member in self.members.items()}
+        other.sets, other.certificates, other.decrees = dict(self.sets), [*self.certificates], [*self.decrees]
+        return other
+
+    def id(self, name: str) -> str:
+        return self.members[name].node_id
+
+    def ids(self, names: Iterable[str]) -> tuple[str, ...]:
+        return tuple(map(self.id, names))
+
+    def pin(self, name: str, *others: str) -> None:
+        member = self.members[name]
+        for other in others:
+            if other != name:
+                card = self.members[other].card
+                keys = card.signing_key, card.encryption_key
+                pin = Pin(card.node_id, *keys, card.kind, other, "test", "tester", now_ms())
+                member.store.pins.add(pin, member.data_key)
+
+    def anchor(self, name: str) -> Anchor:
+        record = self.members[name].store.anchors.get(VAULT, self.members[name].data_key)
+        assert record is not None
+        return record.anchor
+
+    def give_anchor(self, giver: str, *names: str) -> None:
+        """Pin the giver's anchor on these nodes, as the operators of joining nodes do (R6)."""
+        for name in names:
+            member = self.members[name]
+            member.store.anchors.pin(
+                self.anchor(giver),
+                checked_how="telephone",
+                pinned_by="tester",
+                pinned_at=now_ms(),
+                data_key=member.data_key,
+            )
+
+    # requests
+
+    def manifest(self, group: str, names: Sequence[str], threshold: int, role: str, epoch: int) -> Manifest:
+        cards = tuple(self.members[name].card for name in names)
+        return Manifest(ORGANISATION, VAULT, group, role, epoch, threshold, cards)
+
+    def key_gen(self, names: Sequence[str], threshold: int = 2) -> Proposal:
+        return self._propose(KEY_GEN, self.manifest(MAIN, names, threshold, "main", 1))
+
+    def share_to(self, group: str, names: Sequence[str], threshold: int, role: str = "signing") -> Proposal:
+        return self._propose(KEY_GEN_FROM_KEY_GROUP, self.manifest(group, names, threshold, role, 1), MAIN)
+
+    def refresh(self, group: str = MAIN) -> Proposal:
+        held = self.sets[group]
+        manifest = replace(held.manifest, epoch=held.manifest.epoch + 1)
+        return self._propose(REFRESH, manifest, group, retires=(held.retired(),))
+
+    def reshare(
+        self, names: Sequence[str], threshold: int, group: str = MAIN, replaces: dict[str, str] | None = None
+    ) -> Proposal:
+        held = self.sets[group]
+        manifest = self.manifest(group, names, threshold, held.manifest.role, held.manifest.epoch + 1)
+        return self._propose(
+            RESHARE, manifest, group, retires=(held.retired(),), replaces=self.replaced(replaces or {})
+        )
+
+    def recover(self, replaces: dict[str, str], source: str = SPARE) -> Proposal:
+        """Propose an in-place Recovery of the Main group. `replaces` maps old node names to new node
+        names.
+        """
+        held = self.sets[MAIN]
+        new = {self.id(old): self.members[new].card for old, new in replaces.items()}
+        holders = tuple(new.get(card.node_id, card) for card in held.manifest.holders)
+        manifest = replace(held.manifest, epoch=held.manifest.epoch + 1, holders=holders)
+        return self._propose(
+            RECOVERY, manifest, source, retires=(held.retired(),), replaces=self.replaced(replaces)
+        )
+
+    def recover_into(self, group: str, names: Sequence[str], threshold: int, source: str = SPARE) -> Proposal:
+        manifest = self.manifest(group, names, threshold, "main", 1)
+        return self._propose(RECOVERY, manifest, source, retires=(self.sets[MAIN].retired(),))
+
+    def change_role(self, group: str, source: str = MAIN, old_main: str = "retired") -> Proposal:
+        return self._propose(ROLE_CHANGE, self.sets[group].manifest, source, original_main=old_main)
+
+    def change_policy(self, **changes: Any) -> Proposal:
+        new = replace(self.policy, predecessor=self.policy.hash(), **changes)
+        proposal = self._propose(POLICY_CHANGE, self.sets[MAIN].manifest, MAIN, new_policy_hash=new.hash())
+        return replace(proposal, new_policy=new)
+
+    def sign(self, group: str = MAIN) -> Proposal:
+        batch = Batch("ecdsa", "sha256", (BatchItem(b"pay 1"),))
+        proposal = self._propose(SIGN, self.sets[group].manifest, group, sign=batch)
+        return proposal.but(protocol=protocols_of(SIGN, batch)[0])
+
+    def erase(self, group: str, source: str = MAIN) -> Proposal:
+        held = self.sets[group]
+        return self._propose(ERASE, held.manifest, source, retires=(held.retired(),))
+
+    def export(self, to: str, group: str = MAIN) -> Proposal:
+        """Propose an Export to node `to`, which first creates and stores a recipient key."""
+        recipient = key_import_export.offer(self.node(to), VAULT)
+        return self._propose(EXPORT, self.sets[group].manifest, group, export=recipient)
+
+    def bring(self, names: Sequence[str], by: str, keys: tuple[ExpectedKey, ...]) -> Proposal:
+        """Propose an Import of the `keys` that node `by` claims to have."""
+        proposal = self._propose(
+            IMPORT, self.manifest(MAIN, names, 2, "main", 1), importer=Importer(self.id(by))
+        )
+        return proposal.but(expected=keys, curves=tuple(key.curve for key in keys))
+
+    def node(self, name: str) -> Node:
+        """Return the `Node` object that the operator's commands use."""
+        member = self.members[name]
+        return Node(member.store, member.data_key, self.folder(name))
+
+    def folder(self, name: str) -> Path:
+        """Return the node's state folder, for `--state`."""
+        return self._folder / name
+
+    def replaced(self, replaces: dict[str, str]) -> tuple[Replacement, ...]:
+        return tuple(Replacement(self.id(old), self.id(new)) for old, new in replaces.items())
+
+    def _propose(self, type: str, manifest: Manifest, source: str = "", **fields: Any) -> Proposal:
+        dealing = self.sets[source] if source else None
+        held = self.sets.get(manifest.group_id)
+        # Main group changes are ordered by this time (R16), and several may be created in one millisecond.
+        self._asked_at = not_before = max(now_ms() - 1000, self._asked_at + 1)
+        intent = Intent(
+            organisation_id=ORGANISATION,
+            vault_id=VAULT,
+            request_id=f"20260101000000{secrets.randbelow(10**18):018}",
+            type=type,
+            target=GroupReference(
+                manifest.group_id,
+                manifest.role,
+                manifest.hash(),
+                manifest.threshold,
+                manifest.participants,
+                manifest.epoch,
+                held.certificate.hash() if held else b"",
+            ),
+            curves=CURVES,
+            protocol=protocols_of(type)[0],
+            min_software="0.1.0",
+            policy_hash=self.policy.hash(),
+            requester=Requester("robot", "robot-1", "ab" * 32),
+            not_before=not_before,
+            expires=not_before + self.policy.request_lifetime,
+            nonce=secrets.token_bytes(32),
+            description="For the tests",
+            operators_needed=2,
+            source=dealing.reference() if dealing else None,
+            expected=expected_keys(dealing.certificate.statement) if dealing else (),
+            eligible=dealing.manifest.node_ids if dealing else (),
+            **fields,
+        )
+        return Proposal(intent, manifest, dealing.manifest if dealing else None, self.policy)
+
+    # decisions and documents
+
+    def decide(self, proposal: Proposal, *names: str, decision: str = APPROVE) -> Proposal:
+        """Return a copy of the proposal with signed decisions by these holders."""
+        decisions = tuple(
+            Approval(
+                digest=proposal.intent.digest(), decision=decision, node_id=self.id(name), time=now_ms()
+            ).signed_by(self.members[name].identity.sign)
+            for name in names
+        )
+        return replace(proposal, decisions=(*proposal.decisions, *decisions))
+
+    def documents(self, proposal: Proposal, **changes: Any) -> Documents:
+        """Return the documents that an honest coordinator sends for the proposal."""
+        new_policy = proposal.new_policy
+        documents = Documents(
+            intent=proposal.intent.encode().decode(),
+            manifest=proposal.manifest.encode().decode(),
+            source_manifest=proposal.source_manifest.encode().decode() if proposal.source_manifest else "",
+            policy=proposal.policy.encode().decode(),
+            new_policy=new_policy.encode().decode() if new_policy else "",
+            decisions=tuple(each.to_json() for each in proposal.decisions),
+            certificates=tuple(each.encode() for each in self.certificates),
+            decrees=tuple(self.decrees),
+        )
+        return replace(documents, **changes)
+
+    def decree(self, proposal: Proposal, certificate: bytes = b"") -> DecreeDocuments:
+        shown = self.documents(proposal)
+        return DecreeDocuments(
+            shown.intent,
+            shown.manifest,
+            shown.source_manifest,
+            shown.policy,
+            shown.new_policy,
+            shown.decisions,
+            certificate,
+        )
+
+    def judge(self, name: str, proposal: Proposal, rules: Policy = RULES, **changes: Any) -> CheckedRequest:
+        """Run the checks that node `name` makes before it decides. Raise `Refusal` if one fails."""
+        return self.members[name].checks.request(self.documents(proposal, **changes), rules)
+
+    def start(
+        self, name: str, proposal: Proposal, dealers: Sequence[str] = (), attempt: int = 1, **changes: Any
+    ) -> CheckedRequest:
+        """Run the start checks of node `name`, whose decision is in the proposal. Raise `Refusal` if one
+        fails.
+        """
+        member = self.members[name]
+        documents = self.documents(proposal, **changes)
+        record = RequestRecord(
+            documents.digest, "", VAULT, "", "", "", "", "", "", "", ASK, "", "", received_at=now_ms()
+        )
+        member.store.requests.save(record)
+        for decision in proposal.decisions:
+            if decision.node_id == member.node_id:
+                member.store.requests.add_decision(decision, OPERATOR)
+        start = Start("00" * 32, attempt, self.ids(dealers), documents)
+        checked = member.checks.start(record, start, RULES)
+        context_for = member.checks.signing_context if proposal.intent.sign else member.checks.session_context
+        context_for(checked, start)
+        return checked
+
+    # history
+
+    def run(self, proposal: Proposal, dealers: Sequence[str] = (), unseen: Sequence[str] = ()) -> HeldSet:
+        """Run the ceremony. Every participant except those in `unseen` records the outcome."""
+        intent, manifest = proposal.intent, proposal.manifest
+        source = self.sets[intent.source.group_id] if intent.source else None
+        context = session_context(intent, manifest, proposal.source_manifest, 1, self.ids(dealers))
+        by_id = {member.node_id: (name, member) for name, member in self.members.items()}
+        names = {each.index: by_id[each.node_id] for each in context.participants}
+        dealing = {each.index for each in context.dealers}
+        machines: dict[int, Dealing] = {}
+        bodies: dict[int, bytes] = {}
+        shares: dict[str, KeyShare] = {}
+        certificate: Certificate | None = None
+        for index, (name, member) in names.items():
+            machines[index], step = Dealing.start(
+                context,
+                index,
+                member.identity.sign,
+                source=source.certificate.statement if source else None,
+                share=source.shares[name] if source and index in dealing else None,
+            )
+            bodies[index] = step.outgoing[0].body
+        while certificate is None:
+            sent, bodies = bodies, {}
+            for index, machine in machines.items():
+                step = machine.receive({other: body for other, body in sent.items() if other != index})
+                if step.outgoing:
+                    bodies[index] = step.outgoing[0].body
+                if step.pending is not None:
+                    shares[names[index][0]] = step.pending
+                certificate = step.certificate or certificate
+        for name, member in names.values():
+            if name not in unseen:
+                member.store.anchors.adopted(intent, certificate, member.data_key, now_ms())
+        self.certificates.append(certificate)
+        self.sets[manifest.group_id] = HeldSet(manifest, certificate, shares)
+        return self.sets[manifest.group_id]
+
+
+def standing_vault(folder: Path) -> Lineage:
+    """Build a vault with a Main group (a, b, c), a Signing group (d, e) and a Recovery group (f, g, h).
+
+    Each threshold is 2. Nodes x and y have only the anchor.
+    """
+    vault = Lineage(folder, "abcdefghxy")
+    vault.run(vault.key_gen("abc"))
+    vault.give_anchor("a", *"defghxy")
+    vault.run(vault.share_to(SIGNING, "de", 2), "ab")
+    vault.run(vault.share_to(SPARE, "fgh", 2, "recovery"), "ab")
+    return vault
+
+
+def refusal(judge: Callable[[], object]) -> str:
+    """Call `judge`, and return the code of the `Refusal` that it must raise."""
+    with pytest.raises(Refusal) as caught:
+        judge()
+    return caught.value.code
+
+
+def _member(folder: Path, kind: str) -> Member:
+    store, identity = Store(open_database(folder)), Identity.generate()
+    keyring = Keyring.create(SECRET, cost=KdfCost(operations=1, memory=8192))
+    data_key = keyring.unlock(SECRET)
+    card = identity.card(kind)
+    store.create_identity(card, identity.sealed(data_key), keyring)
+    return Member(store, data_key, identity, card, Checks(store, data_key))

@@ -1,0 +1,183 @@
+"""Tests of every endpoint of the node API with every kind of API key, and without the required permission.
+
+No caller learns whether another user's key exists. A new endpoint fails these tests until it is added to a
+table here.
+"""
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+from uuid import UUID
+
+import pytest
+
+from signers.errors import NodeError
+from signers.rooms.party import Party
+from signers.vertex_api import sign_endpoints
+from signers.vertex_api.app import VertexApp
+from signers.vertex_api.endpoint import AccessLevel, VertexEndpoint
+from signers.vertex_api.errors import VertexError
+from signers.vertex_api.schemes import ECDSA, SCHEMES
+from signers.vertex_api.service import VertexService
+from signers.vertex_api.settings import ENCRYPTED, EXPORT, IMPORT, PLAINTEXT, REFRESH, RESHARE, RIGHTS, SIGN
+from tests.mpc.ceremony import complete
+from tests.signers.vertex_api.test_rules import make_service
+
+# Below each scheme, with the right that it needs. Who has none may make keys and look at them.
+RIGHT_FOR = {
+    "create": "",
+    "keygen": "",
+    "refresh": REFRESH,
+    "reshare/existing-party": RESHARE,
+    "reshare/new-party": "",
+    "import/key-importer": IMPORT,
+    "import/import-key-share-recipient": IMPORT,
+    "export/exportId/{key_id}": "",
+    "export-id/{key_id}": "",
+    "export/full": EXPORT,
+    "derive-pubkey": "",
+    "derive-tweak-pubkey": "",
+    "keys": "",
+    "certificate/{key_id}": "",
+    "adopt-certificate": "",
+    "backup/export-key-share/{key_id}": EXPORT,
+    "backup/export-key-share": EXPORT,
+    "backup/import-key-share": IMPORT,
+    "delete-key-share/{key_id}": REFRESH,
+    "sign": SIGN,
+    "batch-sign": SIGN,
+}
+# Which kinds of key open the others; those below /admin/ the admin's alone.
+ANY = {"none", "revoked", "expired", "user", "admin"}
+OPENED_BY = {
+    "/create-room": {"user", "admin"},
+    "/operations/{operation_id}": {"user"},
+    "/health": ANY,
+    "/identity-pubkey": ANY,
+    "/openapi.json": ANY,
+    "/version": ANY,
+}
+SOMEBODY = Party.generate().name
+# What a call needs beside the key, so that it comes to ask whose the key is.
+VALUES: dict[str, Any] = {
+    "certificate": "AA==",
+    "export_to": "x",
+    "export_type": PLAINTEXT,
+    "key_share": "AA==",
+    "keygen_ids": [SOMEBODY],
+    "msg": "00",
+    "new_threshold": 2,
+    "old_threshold": 2,
+    "others_keygen_ids": [SOMEBODY],
+    "private_key": "01" * 31 + "00",
+    "room_uuid": str(UUID(int=1)),
+    "threshold": 2,
+}
+
+
+def refusal(api: VertexApp, endpoint: VertexEndpoint, api_key: str, key_id: str) -> dict[str, str]:
+    """How the call is refused, {} where it is not; a batch says it of each part."""
+    values = VALUES | {"key_id": key_id}
+    if endpoint.scheme:
+        values["hash_algo"] = "sha256" if endpoint.scheme is ECDSA else "none"
+        parts = sign_endpoints.SIGN_PARAMS[endpoint.scheme].accepted_names()
+        values["sign_requests"] = [{name: value for name, value in values.items() if name in parts}]
+    given = {name: value for name, value in values.items() if name in endpoint.params.types()}
+    try:
+        answer = api._dispatch(endpoint, given, api_key, wait=True)
+    except (VertexError, NodeError) as error:
+        return VertexError.from_error(error).to_json()
+    refused: dict[str, str] = answer[0].get("Error", {}) if isinstance(answer, list) else {}
+    return refused
+
+
+def suffix(endpoint: VertexEndpoint) -> str:
+    return endpoint.path.split("/", 2)[2]
+
+
+@pytest.fixture
+def service(tmp_path: Path) -> Any:
+    made = make_service(tmp_path)
+    # Nobody waits for a relay that is not there.
+    made.settings = replace(made.settings, share_backup=PLAINTEXT, patience=0)
+    yield made
+    made.database.close()
+
+
+def test_no_call_is_without_an_entry(service: VertexService) -> None:
+    paths = {endpoint.path for endpoint in VertexApp(service).endpoints}
+    known = {f"/{scheme.name}/{path}" for scheme in SCHEMES for path in RIGHT_FOR} | set(OPENED_BY)
+    # Keys of the others have no tweaks.
+    known -= {"/ecdsa/derive-tweak-pubkey", "/ed25519/derive-tweak-pubkey"}
+    assert {path for path in paths if not path.startswith("/admin/")} == known
+
+
+def test_every_call_with_every_kind_of_key(service: VertexService) -> None:
+    bob = service.users.create("bob", 0)
+    keys = {"none": "", "admin": service.users.rotate_admin_key()}
+    keys |= {
+        kind: service.users.create_api_key(bob, RIGHTS, int(kind == "expired"))
+        for kind in ("user", "expired")
+    }
+    keys["revoked"] = service.users.create_api_key(bob, RIGHTS)
+    service.users.revoke_api_key(bob, keys["revoked"])
+    api = VertexApp(service)
+    for endpoint in api.endpoints:
+        usual = {"admin"} if endpoint.path.startswith("/admin/") else {"user"}
+        for kind, key in keys.items():
+            refused = refusal(api, endpoint, key, "none").get("err_type")
+            opened = refused not in ("access_denied", "you_have_to_be_admin")
+            assert opened == (kind in OPENED_BY.get(endpoint.path, usual)), (endpoint.path, kind)
+
+
+def test_every_call_needs_its_right(service: VertexService) -> None:
+    """Of a key with a share, so that nothing else is missing."""
+    run = complete(2, 2)
+    share, bob = run.shares[1], service.users.create("bob", 0)
+    nothing = service.users.create_api_key(bob, ())
+    without = {right: service.users.create_api_key(bob, set(RIGHTS) - {right}) for right in RIGHTS}
+    api, keys = VertexApp(service), service.keys
+    for endpoint in api.endpoints:
+        if endpoint.scheme is None:
+            continue
+        key = keys.create(endpoint.scheme.name, bob, 0)
+        key = keys.change(key, share=keys.seal(key, "share", share.encode()))
+        keys.activate(key, run.certificate)
+        right = RIGHT_FOR[suffix(endpoint)]
+        refused = refusal(api, endpoint, without.get(right, nothing), key.key_id).get("err_msg", "")
+        assert refused.startswith("this API key has no right to") == bool(right), (endpoint.path, refused)
+        assert refused.endswith(right), (endpoint.path, refused)
+
+
+def test_what_became_of_a_call_is_told_to_who_may_make_it(service: VertexService) -> None:
+    """The answer to an export is the private key."""
+    bob = service.users.create("bob", 0)
+    exports, same, signs = (service.users.create_api_key(bob, rights) for rights in (RIGHTS, RIGHTS, (SIGN,)))
+    api = VertexApp(service)
+    made = next(each for each in api.endpoints if each.path == "/ecdsa/create")
+    look = next(each for each in api.endpoints if each.path == "/operations/{operation_id}")
+    given = {"operation_id": api._dispatch(made, {}, exports, wait=False)["operation_id"], "wait_s": 30}
+    assert api._dispatch(look, given, same, wait=True)["state"] == "done"
+    with pytest.raises(VertexError, match="of no operation"):
+        api._dispatch(look, given, signs, wait=True)
+
+
+def test_keys_of_others_are_refused_in_the_words_for_none(service: VertexService) -> None:
+    service.settings = replace(service.settings, share_backup=ENCRYPTED)
+    api = VertexApp(service)
+    ann, bob = (service.users.create(name, 0) for name in ("ann", "bob"))
+    bobs = service.users.create_api_key(bob, RIGHTS)
+    asked = 0
+    for endpoint in api.endpoints:
+        names = set(endpoint.params.types())
+        if endpoint.access is not AccessLevel.USER or not names & {"key_id", "sign_requests"}:
+            continue
+        assert endpoint.scheme
+        other_scheme = "ed25519" if endpoint.scheme.name == "ecdsa" else "ecdsa"
+        foreign = service.keys.create(endpoint.scheme.name, ann, 0).key_id
+        own = service.keys.create(other_scheme, bob, 0).key_id
+        answers = [refusal(api, endpoint, bobs, key_id) for key_id in ("none", foreign, own)]
+        assert answers[0]["err_type"] == "key_id_not_exists", (endpoint.path, answers[0])
+        assert answers == [answers[0]] * 3, endpoint.path
+        asked += 1
+    assert asked >= 3 * 17

@@ -1,0 +1,321 @@
+"""Tests of the node API's closed list of error types, each provoked on a live node, and of policy
+decisions.
+"""
+
+import sqlite3
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+
+from mpc.curves import ED25519
+from signers.vertex_api.errors import BAD_REQUEST_TYPES
+from tests.services.server import free_port
+from tests.signers.vertex_api.nodes import ApiNode, Client, Party, Refused, key_gen, room, running_nodes
+from tests.signers.vertex_api.rule_servers import RuleServer, approve, rule_server
+
+pytestmark = pytest.mark.slow
+
+Scene = Callable[[ApiNode], object]
+_RULE_PORT = free_port()
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiNode]:
+    """One node that may hold keys alone, so that a ceremony needs nobody else."""
+    dead_relay = f"http://127.0.0.1:{free_port()}"
+    settings = {
+        "single_holder": True,
+        "max_batch": 2,
+        "patience": 2,
+        "other_relays": [dead_relay],
+        "rule_servers": [f"http://127.0.0.1:{_RULE_PORT}/rules"],
+    }
+    with running_nodes(tmp_path_factory.mktemp("errors"), 1, **settings) as (only,):
+        yield only
+
+
+def own_key(node: ApiNode, scheme: str = "ed25519", client: Client | None = None) -> Party:
+    (party,) = key_gen([client or node.user], scheme, threshold=1)
+    return party
+
+
+def sign(party: Party, **more: Any) -> Any:
+    return party.post("sign", room_uuid=room(party, 1), **{"msg": "00", **more})
+
+
+def again(node: ApiNode) -> object:
+    party = own_key(node)
+    body = {"keygen_ids": [], "threshold": 1, "room_uuid": room(party, 1)}
+    return party.post("keygen", **body)
+
+
+def short_of_holders(node: ApiNode) -> object:
+    party = own_key(node)
+    return party.post("sign", room_uuid=room(party, 2), msg="00")
+
+
+def dead_relay(node: ApiNode) -> object:
+    (relay,) = node.setting("other_relays")
+    return node.user.post("/create-room", room_size=2, relay_address=relay.removeprefix("http://"))
+
+
+def rule(node: ApiNode, name: str) -> str:
+    body = {"name": name, "rule": {"type": "Rate", "limit": 1, "seconds": 60}}
+    return str(node.admin.post("/admin/policies/add-built-in-rule", **body)["rule_id"])
+
+
+def policy(node: ApiNode, name: str, *rules: str) -> str:
+    return str(node.admin.post("/admin/policies/create-policy", name=name, rules=list(rules))["policy_id"])
+
+
+def rule_in_use(node: ApiNode) -> object:
+    used = rule(node, "used")
+    policy(node, "user of it", used)
+    return node.admin.delete("/admin/policies/delete-rule", rule_id=used)
+
+
+def rule_not_in_policy(node: ApiNode) -> object:
+    body = {"policy_id": policy(node, "empty"), "rule_id": rule(node, "elsewhere")}
+    return node.admin.post("/admin/policies/remove-rule-from-policy", **body)
+
+
+def policy_in_use_by_users(node: ApiNode) -> object:
+    made, user = policy(node, "default"), node.admin.post("/admin/create-user")
+    node.admin.post("/admin/policies/attach-policy-to-user", user_id=user["user_id"], policy_id=made)
+    return node.admin.delete("/admin/policies/delete-policy", policy_id=made)
+
+
+def policy_in_use_by_keys(node: ApiNode) -> object:
+    made, key_id = policy(node, "of a key"), own_key(node).key_id
+    node.admin.post("/admin/policies/attach-policy-to-key", key_id=key_id, policy_id=made)
+    return node.admin.delete("/admin/policies/delete-policy", policy_id=made)
+
+
+def user_with_keys(node: ApiNode) -> object:
+    made = node.admin.post("/admin/create-user")
+    Party(Client(node.admin.url, made["api_key"]), "ecdsa")
+    return node.admin.delete("/admin/delete-user", user_id=made["user_id"])
+
+
+def unknown_api_key(node: ApiNode) -> object:
+    made = node.admin.post("/admin/create-user")
+    return node.admin.delete("/admin/revoke-api-key", user_id=made["user_id"], api_key="x")
+
+
+def twice(act: Callable[[], object]) -> object:
+    act()
+    return act()
+
+
+SCENES: dict[str, Scene] = {
+    "already_performed_keygen": again,
+    "api_key_not_found": unknown_api_key,
+    "bad_n_and_t_params": lambda node: Party(node.user, "ecdsa").post(
+        "keygen", keygen_ids=[], threshold=2, room_uuid="00000000-0000-4000-8000-000000000000"
+    ),
+    "bad_request_params": lambda node: sign(own_key(node), msg="xyz"),
+    "batch_too_large": lambda node: node.user.post("/ecdsa/batch-sign", sign_requests=[{}] * 3),
+    "executor_result": short_of_holders,
+    "key_id_not_exists": lambda node: node.user.post("/ecdsa/derive-pubkey", key_id="none"),
+    "key_operation_before_keygen": lambda node: sign(Party(node.user, "bip340")),
+    "policy_in_use_by_keys": policy_in_use_by_keys,
+    "policy_in_use_by_users": policy_in_use_by_users,
+    "policy_not_found": lambda node: node.admin.delete("/admin/policies/delete-policy", policy_id="none"),
+    "policy_validation_failed": lambda node: own_key(node).post(
+        "export/full", room_uuid="00000000-0000-4000-8000-000000000000", export_to="x"
+    ),
+    "room_creation_problem": dead_relay,
+    "rule_in_use": rule_in_use,
+    "rule_not_found": lambda node: node.admin.delete("/admin/policies/delete-rule", rule_id="none"),
+    "rule_not_in_policy": rule_not_in_policy,
+    "server_share_backup_setting_disabled": lambda node: node.user.get(
+        f"/ed25519/backup/export-key-share/{own_key(node).key_id}"
+    ),
+    "unique_violation": lambda node: twice(lambda: rule(node, "same name")),
+    "user_has_associated_keys": user_with_keys,
+    "user_id_not_exists": lambda node: node.admin.delete("/admin/delete-user", user_id="none"),
+    "user_name_already_exists": lambda node: twice(lambda: node.admin.post("/admin/create-user", name="eve")),
+    "you_have_to_be_admin": lambda node: node.user.get("/admin/list-all-system-keys"),
+}
+
+
+def test_no_type_is_left_out() -> None:
+    assert set(SCENES) == set(BAD_REQUEST_TYPES)
+
+
+@pytest.mark.parametrize("err_type", BAD_REQUEST_TYPES)
+def test_bad_request(node: ApiNode, err_type: str) -> None:
+    with pytest.raises(Refused) as refused:
+        SCENES[err_type](node)
+    assert (refused.value.status, refused.value.err_type) == (400, err_type)
+
+
+@pytest.mark.parametrize("api_key", ["", "x", "Bearer x"])
+def test_access_denied(node: ApiNode, api_key: str) -> None:
+    with pytest.raises(Refused) as refused:
+        Client(node.admin.url, api_key).get("/ecdsa/create")
+    assert (refused.value.status, refused.value.err_type) == (401, "access_denied")
+
+
+@pytest.mark.parametrize("call", ["GET /none", "GET /ecdsa/sign", "POST /ecdsa/create/"])
+def test_not_found(node: ApiNode, call: str) -> None:
+    method, path = call.split()
+    with pytest.raises(Refused) as refused:
+        node.user.call(method, path)
+    assert (refused.value.status, refused.value.err_type) == (404, "not_found")
+
+
+def test_internal_problem(node: ApiNode) -> None:
+    """The node's table of keys is gone for a moment."""
+    with sqlite3.connect(node.node.folder / "node.sqlite3") as database:
+        database.execute("ALTER TABLE local_keys RENAME TO away")
+        database.commit()
+        try:
+            with pytest.raises(Refused) as refused:
+                node.user.get("/ecdsa/keys")
+        finally:
+            database.execute("ALTER TABLE away RENAME TO local_keys")
+    assert (refused.value.status, refused.value.err_type) == (500, "internal_problem")
+    assert node.user.get("/ecdsa/keys")
+
+
+def test_a_bearer_key_is_a_key(node: ApiNode) -> None:
+    bearer = Client(node.admin.url, f"Bearer {node.user.api_key}")
+    assert bearer.get("/ecdsa/keys") == node.user.get("/ecdsa/keys")
+
+
+def test_a_query_may_say_what_a_gateway_reads(node: ApiNode) -> None:
+    """As some clients of the vendor's write it; of the admin's options none is passed over."""
+    assert node.user.get("/ecdsa/keys?vertex=2") == node.user.get("/ecdsa/keys")
+    with pytest.raises(Refused, match="lifetime: unknown parameter"):
+        node.admin.get("/admin/create-user?lifetime=60")
+    with pytest.raises(Refused, match="lifetime_s: must be an integer"):
+        node.admin.get("/admin/create-user?lifetime_s=60&lifetime_s=3600")
+
+
+def test_keys_of_others_do_not_exist(node: ApiNode) -> None:
+    party, other = own_key(node), node.new_user()
+    calls: tuple[Callable[[], object], ...] = (
+        lambda: other.post("/ed25519/derive-pubkey", key_id=party.key_id),
+        lambda: other.delete(f"/ed25519/delete-key-share/{party.key_id}"),
+        lambda: party.client.post("/ecdsa/derive-pubkey", key_id=party.key_id),
+    )
+    for call in calls:
+        with pytest.raises(Refused, match="key_id_not_exists"):
+            call()
+
+
+def test_relay_addresses_are_those_that_the_operator_allows(node: ApiNode) -> None:
+    for address in ("169.254.169.254", "127.0.0.1:22", "evil.example.com/@127.0.0.1"):
+        with pytest.raises(Refused, match="relay_address"):
+            node.user.post("/create-room", room_size=2, relay_address=address)
+
+
+def test_a_revoked_key_opens_nothing(node: ApiNode) -> None:
+    made = node.admin.post("/admin/create-user")
+    client = Client(node.admin.url, made["api_key"])
+    assert client.get("/ecdsa/keys") == {"keys": []}
+    node.admin.delete("/admin/revoke-api-key", **made)
+    with pytest.raises(Refused, match="access_denied"):
+        client.get("/ecdsa/keys")
+
+
+def test_r18_bare_digests_need_the_operator(node: ApiNode) -> None:
+    party = own_key(node, "ecdsa")
+    for algorithm, message in (("NONE", "11" * 32), ("sha256", "11" * 32), ("keccak256", "1901" + "11" * 64)):
+        with pytest.raises(Refused, match="bare_digests"):
+            sign(party, msg=message, hash_algo=algorithm)
+    assert sign(party, msg="11" * 32, hash_algo="keccak256")["der"]
+
+
+def test_the_rate_of_a_key_outlives_its_refresh(node: ApiNode) -> None:
+    party = own_key(node)
+    made = policy(node, "one a minute", rule(node, "one a minute"))
+    node.admin.post("/admin/policies/attach-policy-to-key", key_id=party.key_id, policy_id=made)
+    found = node.admin.get(f"/admin/policies/get-effective-key-policy?key_id={party.key_id}")
+    assert (found["attached"], found["policy"]["rules"][0]["rule"]["limit"]) == ("key", 1)
+    assert sign(party)["signature"]
+    renewed = party.with_key(party.post("refresh", room_uuid=room(party, 1))["key_id"])
+    for key in (party, renewed):
+        with pytest.raises(Refused, match="one a minute"):
+            sign(key)
+
+
+@pytest.mark.parametrize("algorithm", ["ES256", "RS256"])
+def test_a_rule_server_decides(node: ApiNode, algorithm: str) -> None:
+    with rule_server(_RULE_PORT, algorithm) as server:
+        server.identity = node.user.get("/identity-pubkey")
+        client = node.new_user()
+        party = own_key(node, client=client)
+        _under(node, party, server)
+        assert sign(party, msg="aabb", extra_data="01", derivation_path=[7])["signature"]
+        (question,) = server.questions
+        public = party.post("derive-pubkey", derivation_path=[7])["pubkey"]
+        assert question["action"] == "sign_ed25519"
+        assert question["request"] == {"msg": "aabb", "derivation_path": [7], "derived_pubkey": public}
+        assert question["extra_data"] == "01"
+
+        wrong: list[Callable[[dict[str, Any]], dict[str, Any]]] = [
+            lambda question: {**approve(question), "approved": False},
+            lambda question: {**approve(question), "approved": "true"},
+            lambda question: {"request_id": question["request_id"]},
+            lambda question: {**approve(question), "request_id": "another"},
+            lambda question: {**approve(question), "exp": 1},
+        ]
+        for answer in wrong:
+            server.answer = answer
+            with pytest.raises(Refused, match="policy_validation_failed"):
+                sign(party)
+        server.answer, server.status = approve, 302
+        with pytest.raises(Refused, match="policy_validation_failed"):
+            sign(party)
+        # The right answer by somebody else.
+        server.status, server.key = 200, RuleServer("", algorithm).key
+        with pytest.raises(Refused, match="Signature verification failed"):
+            sign(party)
+    # Nobody answers: no.
+    with pytest.raises(Refused, match="policy_validation_failed"):
+        sign(party)
+
+
+def test_rules_ask_only_where_the_operator_allows(node: ApiNode) -> None:
+    key = RuleServer("", "ES256").public_key
+    for url in (
+        "http://169.254.169.254/",
+        f"http://127.0.0.1:{_RULE_PORT}/rulesX",
+        f"http://127.0.0.1:{_RULE_PORT}/rules/../x",
+    ):
+        body = {"name": "away", "jwt_alg": "ES256", "pubkey": key, "url": url}
+        with pytest.raises(Refused, match="rule_servers"):
+            node.admin.post("/admin/policies/add-external-rule", **body)
+
+
+def _under(node: ApiNode, party: Party, server: RuleServer) -> None:
+    """Put a key under a policy with this server's rule."""
+    name = server.algorithm
+    body = {"name": name, "jwt_alg": name, "pubkey": server.public_key, "url": server.url}
+    made = policy(node, name, node.admin.post("/admin/policies/add-external-rule", **body)["rule_id"])
+    node.admin.post("/admin/policies/attach-policy-to-key", key_id=party.key_id, policy_id=made)
+
+
+def test_a_private_key_comes_in_by_the_one_reader_and_says_where_it_is_already(node: ApiNode) -> None:
+    client = node.new_user(rights=["import"])
+
+    def enter(scheme: str, private_key: str) -> tuple[Party, Any]:
+        party = Party(client, scheme)
+        body = {"keygen_ids": [], "threshold": 1, "room_uuid": room(party, 1)}
+        return party, party.post("import/key-importer", private_key=private_key, **body)
+
+    first, answer = enter("ed25519", f"{6:02x}" * 32)
+    assert answer == {}
+    # The scalar itself, as this API has always documented it.
+    point = ED25519.base_multiply(b"\x06" * 32)
+    assert first.post("derive-pubkey") == {"pubkey": point.encoded.hex()}
+    _, answer = enter("ed25519", f"0x{6:02x}" + f"{6:02x}" * 31 + "\r\n")
+    assert answer == {"same_key_as": [first.key_id]}
+    address = "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2"
+    with pytest.raises(Refused, match="an address"):
+        enter("ecdsa", address)
+    with pytest.raises(Refused, match="give the key alone"):
+        enter("ecdsa", "abandon " * 11 + "about m/44h")

@@ -1,0 +1,243 @@
+"""Tests of Sodot's documented flow over HTTP, with the nodes and a relay in separate processes."""
+
+import time
+from base64 import b64decode, b64encode
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import pytest
+from coincurve import PrivateKey, PublicKey, PublicKeyXOnly
+from Crypto.Hash import keccak
+
+from tests.signers.vertex_api.nodes import ApiNode, Party, Refused, key_gen, room, running_nodes, together
+from wire.signed_record import verify_signature
+
+pytestmark = pytest.mark.slow
+PATH = [44, 60, 7]
+SCHEMES = ["ecdsa", *(pytest.param(name, marks=pytest.mark.story) for name in ("ed25519", "bip340"))]
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[ApiNode]]:
+    settings = {"patience": 12, "share_backup": "encrypted"}
+    with running_nodes(tmp_path_factory.mktemp("vertex"), 3, **settings) as found:
+        yield found
+
+
+def sign(parties: Sequence[Party], message: bytes, **more: Any) -> Any:
+    """The one signature that all these parties are given."""
+    place = room(parties[0], len(parties))
+    signatures = together(
+        parties, lambda party: party.post("sign", room_uuid=place, msg=message.hex(), **more)
+    )
+    assert all(each == signatures[0] for each in signatures)
+    return signatures[0]
+
+
+def refresh(parties: Sequence[Party]) -> list[Party]:
+    """The parties with their new keys."""
+    place = room(parties[0], len(parties))
+    return together(parties, lambda party: party.with_key(party.post("refresh", room_uuid=place)["key_id"]))
+
+
+def verifies(party: Party, message: bytes, signature: Any, path: Sequence[int] = ()) -> bool:
+    """By libraries that know nothing of ours, with the key that this party derives."""
+    derived = party.post("derive-pubkey", derivation_path=list(path))
+    if party.scheme == "ecdsa":
+        digest = keccak.new(digest_bits=256, data=message).digest()
+        key = PublicKey(bytes.fromhex(derived["compressed"]))
+        compact = bytes.fromhex(signature["r"] + signature["s"]) + bytes([signature["v"]])
+        recovered = PublicKey.from_signature_and_message(compact, digest, hasher=None)
+        assert key.format(compressed=False).hex() == derived["uncompressed"]
+        return recovered == key and key.verify(bytes.fromhex(signature["der"]), digest, hasher=None)
+    key_bytes, made = bytes.fromhex(derived["pubkey"]), bytes.fromhex(signature["signature"])
+    if party.scheme == "bip340":
+        return PublicKeyXOnly(key_bytes).verify(made, message)
+    return verify_signature(key_bytes, message, made)
+
+
+@pytest.mark.parametrize("scheme", SCHEMES)
+def test_sign_refresh_and_sign_with_both_keys(nodes: list[ApiNode], scheme: str) -> None:
+    more = {"hash_algo": "keccak256"} if scheme == "ecdsa" else {}
+    parties, message = key_gen([node.user for node in nodes], scheme), bytes(range(32))
+    assert verifies(parties[2], message, sign(parties[:2], message, **more))
+    # More signers than needed, and a child key.
+    signature = sign(parties, message, derivation_path=PATH, **more)
+    assert verifies(parties[0], message, signature, PATH)
+    if scheme == "bip340":
+        tweaked = {"derivation_path": PATH, "tweak": "07" * 32}
+        key = PublicKeyXOnly(bytes.fromhex(parties[2].post("derive-tweak-pubkey", **tweaked)["pubkey"]))
+        assert key.verify(bytes.fromhex(sign(parties[:2], message, **tweaked)["signature"]), message)
+
+    place = room(parties[0], 3)
+    renewed = together(
+        parties, lambda party: party.with_key(party.post("refresh", room_uuid=place)["key_id"])
+    )
+    assert {party.key_id for party in renewed}.isdisjoint(party.key_id for party in parties)
+    for group in (parties, renewed):
+        assert verifies(parties[1], message, sign(group[1:], message, **more))
+
+    # The old one is gone on two of three: the rest cannot sign with it, the new one does.
+    for party in parties[:2]:
+        assert party.client.delete(f"/{scheme}/delete-key-share/{party.key_id}") == {}
+    with pytest.raises(Refused, match="key_id_not_exists"):
+        sign(parties[:2], message, **more)
+    assert verifies(renewed[2], message, sign(renewed[:2], message, **more))
+    listed = renewed[0].client.get(f"/{scheme}/keys")["keys"]
+    assert [key["key_id"] for key in listed if key["keygen_id"] == renewed[0].keygen_id] == [
+        renewed[0].key_id
+    ]
+
+
+@pytest.mark.parametrize("scheme", SCHEMES)
+def test_batch(nodes: list[ApiNode], scheme: str) -> None:
+    """One room for three messages, another for a fourth, and one request that is none."""
+    more = {"hash_algo": "keccak256"} if scheme == "ecdsa" else {}
+    parties = key_gen([node.user for node in nodes[:2]], scheme)
+    shared, own = room(parties[0], 2), room(parties[0], 2)
+    messages = [bytes([number]) * 32 for number in range(4)]
+
+    def requests(party: Party) -> list[dict[str, Any]]:
+        found = [
+            {"key_id": party.key_id, "room_uuid": place, "msg": message.hex(), **more}
+            for message, place in zip(messages, (shared, shared, shared, own), strict=True)
+        ]
+        return [*found, {"key_id": party.key_id, "room_uuid": own}]
+
+    answers = together(
+        parties, lambda party: party.client.post(f"/{scheme}/batch-sign", sign_requests=requests(party))
+    )
+    assert answers[0] == answers[1]
+    for message, answer in zip(messages, answers[0], strict=False):
+        assert verifies(parties[0], message, answer["Signature"])
+    assert answers[0][4] == {"Error": {"err_msg": "msg: is missing", "err_type": "bad_request_params"}}
+
+
+def test_reshare_to_three_of_five(nodes: list[ApiNode]) -> None:
+    """Two nodes have two users each, so five parties are on three nodes."""
+    parties, keccak256 = key_gen([node.user for node in nodes], "ecdsa"), {"hash_algo": "keccak256"}
+    key = parties[0].post("derive-pubkey")
+    joining = [Party(node.new_user(), "ecdsa") for node in nodes[:2]]
+    place, ids = room(parties[0], 5), [party.keygen_id for party in (*parties, *joining)]
+
+    def reshare(party: Party) -> Party:
+        body = {"keygen_ids": ids, "new_threshold": 3, "room_uuid": place}
+        if party in joining:
+            assert party.post("reshare/new-party", old_threshold=2, **body) == {}
+            return party
+        return party.with_key(party.post("reshare/existing-party", **body)["key_id"])
+
+    members = together([*parties, *joining], reshare)
+    assert {tuple(party.post("derive-pubkey").items()) for party in members} == {tuple(key.items())}
+    assert verifies(parties[0], bytes(32), sign(members[2:], bytes(32), **keccak256))
+    with pytest.raises(Refused, match="3 holders must be in the room"):
+        sign(members[:2], bytes(32), **keccak256)
+
+
+@pytest.mark.parametrize("scheme", ["ecdsa", "bip340"])
+def test_import_and_export(nodes: list[ApiNode], scheme: str) -> None:
+    """Entry with one importer and two recipients; exit to one addressee, and nothing to the other."""
+    secret = PrivateKey()
+    clients = [node.new_user(rights=["sign", "import", "export"]) for node in nodes]
+    parties = [Party(client, scheme) for client in clients]
+    place, ids = room(parties[0], 3), [party.keygen_id for party in parties]
+
+    def enter(party: Party) -> None:
+        body = {"keygen_ids": ids, "threshold": 2, "room_uuid": place}
+        if party is parties[1]:
+            assert party.post("import/key-importer", private_key=secret.to_hex(), **body) == {}
+        else:
+            assert party.post("import/import-key-share-recipient", **body) == {}
+
+    together(parties, enter)
+    key = secret.public_key.format()
+    shown = {"compressed": key.hex(), "uncompressed": secret.public_key.format(compressed=False).hex()}
+    for party in parties:
+        assert party.post("derive-pubkey") == (shown if scheme == "ecdsa" else {"pubkey": key[1:].hex()})
+
+    ids = [party.client.get(f"/{scheme}/export/exportId/{party.key_id}")["export_id"] for party in parties]
+    assert ids == [party.client.get(f"/{scheme}/export-id/{party.key_id}")["export_id"] for party in parties]
+    place = room(parties[0], 2)
+    # Clients call it by either name.
+    names = {parties[1]: "export_to", parties[2]: "to_export_id"}
+    leaving = together(
+        parties[1:], lambda party: party.post("export/full", room_uuid=place, **{names[party]: ids[2]})
+    )
+    assert leaving == [{}, {"private_key": secret.to_hex()}]
+    listed = [party.client.get(f"/{scheme}/keys")["keys"][0]["exported"] for party in parties]
+    assert listed == [False, True, True]
+
+
+def test_a_share_is_taken_out_and_put_back(nodes: list[ApiNode]) -> None:
+    parties = key_gen([node.user for node in nodes[:2]], "bip340")
+    saved = parties[0].client.get(f"/bip340/backup/export-key-share/{parties[0].key_id}")
+    assert saved["export_type"] == "encrypted"
+    assert parties[0].post("backup/export-key-share").keys() == saved.keys()
+    parties[0].client.delete(f"/bip340/delete-key-share/{parties[0].key_id}")
+    # Another node cannot read it, nor can another user; another scheme has no use for it, and it is not taken
+    # when altered.
+    record = bytearray(b64decode(saved["key_share"]))
+    record[-1] ^= 1
+    altered = {**saved, "key_share": b64encode(record).decode()}
+    for client, path, body in (
+        (parties[1].client, "/bip340", saved),
+        (nodes[0].new_user(), "/bip340", saved),
+        (parties[0].client, "/ecdsa", saved),
+        (parties[0].client, "/bip340", altered),
+        (
+            nodes[0].new_user(rights=["import"]),
+            "/bip340",
+            {**saved, "export_type": "plaintext"},
+        ),
+    ):
+        with pytest.raises(Refused, match="key_share"):
+            client.post(f"{path}/backup/import-key-share", **body)
+    restored = parties[0].client.post("/bip340/backup/import-key-share", **saved)["key_id"]
+    assert verifies(parties[1], bytes(32), sign([parties[0].with_key(restored), parties[1]], bytes(32)))
+
+
+def test_a_call_that_does_not_wait(nodes: list[ApiNode]) -> None:
+    parties = key_gen([node.user for node in nodes[:2]], "ed25519")
+    place = room(parties[0], 2)
+    body = {"key_id": parties[0].key_id, "room_uuid": place, "msg": "00"}
+    started = parties[0].client.call("POST", "/ed25519/sign", body, Prefer="respond-async")
+    path = f"/operations/{started['operation_id']}"
+    assert parties[0].client.get(path) == {"state": "running"}
+    signature = parties[1].post("sign", room_uuid=place, msg="00")
+    assert parties[0].client.get(f"{path}?wait_s=30") == {"state": "done", "result": signature}
+    with pytest.raises(Refused, match="bad_request_params"):
+        parties[1].client.get(path)
+
+
+@pytest.mark.story
+def test_killed_between_the_phases(nodes: list[ApiNode]) -> None:
+    """kill -9 of one node during a refresh: the old key signs, and the new one is everybody's or nobody's."""
+    parties = key_gen([node.user for node in nodes], "ed25519")
+    place = room(parties[0], 3)
+    ids = [
+        party.client.call(
+            "POST", "/ed25519/refresh", {"key_id": party.key_id, "room_uuid": place}, Prefer="respond-async"
+        )["operation_id"]
+        for party in parties
+    ]
+    nodes[0].kill()
+    nodes[0].start()
+    nodes[0].wait()
+    for party, operation_id in zip(parties[1:], ids[1:], strict=True):
+        assert party.client.get(f"/operations/{operation_id}?wait_s=30")["state"] != "running"
+    signature = sign(parties[:2], b"after")
+    assert verifies(parties[2], b"after", signature)
+    made = [_successor(party) for party in parties]
+    if not any(key and key["state"] == "ready" for key in made):
+        return
+    # Whoever missed the end finds the certificate in the room.
+    while not all(key and key["state"] == "ready" for key in made):
+        time.sleep(0.5)
+        made = [_successor(party) for party in parties]
+    renewed = [party.with_key(key["key_id"]) for party, key in zip(parties, made, strict=True) if key]
+    assert verifies(parties[2], b"new", sign(renewed[:2], b"new"))
+
+
+def _successor(party: Party) -> dict[str, Any] | None:
+    keys = {key["key_id"]: key for key in party.client.get("/ed25519/keys")["keys"]}
+    return keys.get(keys[party.key_id]["superseded_by"])

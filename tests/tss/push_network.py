@@ -1,0 +1,39 @@
+"""Manual delivery of the events that the coordinator pushes to its nodes."""
+
+from collections import defaultdict
+
+from benchmarks.sign_throughput import hash_of
+from signers.coordinator.responses import News
+from signers.workflow.node import Node
+from tests.tss.real_nodes import RealSite
+from wire.canonical_json import parse_json
+from wire.sign_batch import Batch, BatchItem
+
+
+class Post:
+    """The pushed events in transit. `old` holds those that were delivered."""
+
+    def __init__(self, site: RealSite) -> None:
+        self.site = site
+        self.waiting: defaultdict[str, list[str]] = defaultdict(list)
+        self.old: list[tuple[Node, str]] = []
+
+    def take(self, letters: dict[str, str]) -> None:
+        for node_id in letters.keys() & {node.identity.node_id for node in self.site.nodes.values()}:
+            self.waiting[node_id].append(letters[node_id])
+
+    def deliver(self) -> None:
+        """Deliver the waiting events, and those that they cause, until none is left."""
+        while any(self.waiting.values()):
+            for node in self.site.nodes.values():
+                letters = self.waiting.pop(node.identity.node_id, [])
+                self.old += [(node, each) for each in letters]
+                node.hear([news(each) for each in letters])
+
+
+def news(letter: str) -> News:
+    return News.from_json(parse_json(letter.encode(), max_bytes=1 << 22)) if letter else News(look=True)
+
+
+def batch(text: str, scheme: str = "ed25519") -> Batch:
+    return Batch(scheme, hash_of(scheme), (BatchItem(text.encode(), (0, 1)),))

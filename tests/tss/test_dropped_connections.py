@@ -1,0 +1,115 @@
+"""T05: when the database drops a connection during a change of a request, all or none of it happens.
+
+The tests need Postgres: they call `pg_terminate_backend` before each statement in turn.
+"""
+
+import threading
+from collections.abc import Callable
+from itertools import count
+from typing import Any
+
+import pytest
+from django.db import InterfaceError, OperationalError, connection
+
+from tests.tss.consistency import check_books
+from tests.tss.simulation import Site, fresh
+from tss import jobs, services
+from tss.models import Approval, TssRequest, Voter
+
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
+
+
+def cut_before(statement: int, act: Callable[[], object]) -> bool:
+    """Run `act` on a connection that is dropped before its nth statement; return whether it had that many."""
+    numbers = count(1)
+    failures: list[BaseException] = []
+    cut = threading.Event()
+
+    def cutting(execute: Callable[..., Any], *args: Any) -> Any:
+        if next(numbers) == statement and not cut.is_set():
+            cut.set()
+            _terminate(connection.connection.info.backend_pid)
+        return execute(*args)
+
+    def run() -> None:
+        try:
+            with connection.execute_wrapper(cutting):
+                act()
+        except (OperationalError, InterfaceError) as error:
+            failures.append(error)
+        finally:
+            connection.close()
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    thread.join(timeout=30)
+    assert not thread.is_alive()
+    assert bool(failures) == cut.is_set(), "a cut connection fails the call, and nothing else does"
+    return cut.is_set()
+
+
+def _terminate(pid: int) -> None:
+    """Terminate the backend from a third connection, as an operator would."""
+
+    def run() -> None:
+        try:
+            with connection.cursor() as cursor:
+                cursor.execute("SELECT pg_terminate_backend(%s, 5000)", [pid])
+                assert cursor.fetchone() == (True,)
+        finally:
+            connection.close()
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    thread.join(timeout=10)
+    assert not thread.is_alive()
+
+
+def cut_everywhere(act: Callable[[], object], unchanged: Callable[[], None]) -> int:
+    """Drop the connection before each statement of `act` in turn, and return the number of drops."""
+    for statement in count(1):
+        if not cut_before(statement, act):
+            return statement - 1
+        unchanged()
+    raise AssertionError
+
+
+def test_t05_creation(site: Site) -> None:
+    def unchanged() -> None:
+        assert not TssRequest.objects.exists()
+        assert not Voter.objects.exists()
+
+    assert cut_everywhere(site.request, unchanged) > 5
+    check_books(TssRequest.objects.get())
+
+
+def test_t05_last_approval(site: Site) -> None:
+    request = site.request()
+    *first, last = site.signers
+    for signer in first:
+        signer.decide(request)
+
+    def unchanged() -> None:
+        assert fresh(request).state == "AwaitingApproval"
+        assert Approval.objects.count() == 2
+        assert jobs.count() == 0
+
+    assert cut_everywhere(lambda: last.decide(request), unchanged) >= 5
+    assert fresh(request).state == "Approved"
+    # The node whose answer was lost says it again.
+    last.decide(request)
+    assert len(jobs.due()) == 1
+    check_books(request)
+
+
+def test_t05_cancel(site: Site) -> None:
+    request = site.approved()
+
+    def unchanged() -> None:
+        assert fresh(request).state == "Approved"
+        assert len(jobs.due()) == 1
+
+    cuts = cut_everywhere(lambda: services.cancel_request(actor=site.actor, request=request), unchanged)
+    assert cuts > 5
+    assert fresh(request).state == "Cancelled"
+    check_books(request)

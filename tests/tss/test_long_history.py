@@ -1,0 +1,177 @@
+"""A vault with years of history: what its nodes are sent, and who can sign. `bin/years` simulates one."""
+
+import statistics
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import pytest
+from django.db import connection
+
+from quorate.audit import throttle
+from signers.backups import backup_restore, file_format
+from signers.store.encryption import password
+from signers.workflow.node import Node, open_store
+from signers.workflow.policy_sync import PolicySync
+from tests.signers.world import CHEAP, SECRET
+from tests.tss.aging import change_policy_quickly, grow_old, main_group, refresh_quickly
+from tests.tss.real_nodes import NAMES, RealSite
+from tss.documents import policy_of
+from tss.models import OPEN_STATES, State, TssRequest
+from tss.sync import proof_cache
+from vaults.services import HolderChoice
+from wire.sign_batch import Batch, BatchItem
+
+pytestmark = [pytest.mark.slow, pytest.mark.paired]
+
+PAYMENT = Batch("ed25519", "none", (BatchItem(b"pay 1"),))
+PASSWORD = password("a password for backups")
+
+
+@pytest.fixture
+def vault(db: None, template: Path, tmp_path: Path) -> Iterator[RealSite]:
+    """Three real nodes that hold a key, 2 of 3."""
+    throttle.forget()
+    made = RealSite.keyed(template, tmp_path / "nodes")
+    yield made
+    made.close()
+
+
+def age(site: RealSite, refreshes: int, changes: int) -> None:
+    refresh_quickly(site)
+    change_policy_quickly(site, erase_grace=1000)
+    grow_old(site, refreshes - 1, changes - 1)
+
+
+def join(site: RealSite, name: str, **anchor: bytes) -> TssRequest:
+    """Add a node that pins another node's trust anchor with these changes, and return a request naming it."""
+    site.join(name)
+    pinned = replace(site.nodes["Alice"].anchor(str(site.vault.id)), **anchor)
+    site.nodes[name].pin_anchor(pinned, checked_how="test", pinned_by="tester")
+    holders = [HolderChoice(site.nodes[each].identity.node_id) for each in (*NAMES, name)]
+    return site.ask("Reshare", main_group(), holders=holders, threshold=2)
+
+
+def test_old_vault_is_shown_in_pages_and_only_once(vault: RealSite, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Who joins is shown everything, who was there what is new."""
+    age(vault, 8, 5)
+    # One node's store goes back to before the last two changes of policy.
+    store = vault.nodes["Bob"].store.database
+    [before] = store.rows("SELECT anchor, mac FROM anchors")
+    for grace in (2000, 3000):
+        change_policy_quickly(vault, erase_grace=grace)
+    store.execute("UPDATE anchors SET anchor = ?, mac = ?", before)
+    monkeypatch.setattr(proof_cache, "MAX_CERTIFICATES", 4)
+    monkeypatch.setattr(proof_cache, "_MAX_DECREES", 3)
+    # Nodes before 0.3.0 learn of changes from requests alone.
+    monkeypatch.setattr(PolicySync, "exchange", lambda *arguments: False)
+    # The anchor is as old as the vault.
+    first = policy_of(TssRequest.objects.get(type="KeyGen").policy).hash()
+    request = join(vault, "Dora", policy_hash=first)
+    # Nine sets and seven changes of policy; or only the last change, of which the site has not heard yet that
+    # a node knows it.
+    everything = [(4, 0), (4, 0), (1, 3), (0, 3), (0, 1)]
+    assert pages(vault, "Dora", request) == everything
+    assert pages(vault, "Alice", request) == [(0, 1)]
+    assert pages(vault, "Bob", request) == [(0, 1), *everything]
+    assert request.refusals.count() == 0
+
+
+def pages(site: RealSite, name: str, request: TssRequest) -> list[tuple[int, int]]:
+    """Return the number of certificates and governance changes in each response until the node approves."""
+    node, found = site.nodes[name], []
+    for _ in range(20):
+        node.sync_once(0)
+        answer = node.transport.answer
+        for each in answer.requests:
+            certificates = (*answer.certificates, *each.documents.certificates)
+            found.append((len(certificates), len(each.documents.decrees)))
+        if request.approvals.filter(node=node.identity.node_id).exists():
+            break
+    return found
+
+
+@dataclass(frozen=True)
+class Cost:
+    """The medians of several Signs: `carried` bytes of traffic, and `seconds` of total CPU time."""
+
+    carried: float
+    seconds: float
+
+
+def cost_of_signing(site: RealSite, times: int = 15) -> Cost:
+    """Measure signing. The first Sign after a change carries the new proofs and is not counted."""
+    carried, seconds = [], []
+    for _ in range(times + 1):
+        before, began = _carried(site), time.process_time()
+        site.succeed("Sign", batch=PAYMENT)
+        carried.append(_carried(site) - before)
+        seconds.append(time.process_time() - began)
+    return Cost(statistics.median(carried[1:]), statistics.median(seconds[1:]))
+
+
+def _carried(site: RealSite) -> int:
+    return sum(node.transport.carried for node in site.nodes.values())
+
+
+def sign(site: RealSite, *names: str) -> str:
+    """Run a Sign in which only these nodes take part, and return its outcome."""
+    everybody, request = site.nodes, site.ask("Sign", batch=PAYMENT)
+    site.nodes = {name: everybody[name] for name in names}
+    for _ in range(12):
+        site.step(request)
+        if request.state not in OPEN_STATES:
+            break
+    site.nodes = everybody
+    return request.state
+
+
+def back_up(site: RealSite, name: str) -> Path:
+    path = site.folder / f"{name}.quorate"
+    backup_restore.make(site.nodes[name], path, PASSWORD, cost=10)
+    return path
+
+
+def restore(site: RealSite, name: str, path: Path) -> Node:
+    """Delete the node's folder and restore it from a backup."""
+    site.nodes[name].store.close()
+    (site.folder / name).rename(site.folder / f"{name}-lost")
+    store = open_store(site.folder / name)
+    backup_restore.restore(
+        backup_restore.check(file_format.read(path), PASSWORD), store, SECRET, site.folder / name, CHEAP
+    )
+    store.close()
+    return site.open(name)
+
+
+@pytest.mark.campaign
+@pytest.mark.timeout(4 * 3600)
+def test_vault_of_two_thousand_refreshes(vault: RealSite) -> None:
+    with connection.cursor() as cursor:
+        # Who joins verifies a thousand certificates for a minute, and all of this is one transaction.
+        cursor.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
+    young = cost_of_signing(vault)
+    backup = back_up(vault, "Carol")
+    age(vault, 2000, 500)
+    # Who was always there.
+    old = cost_of_signing(vault)
+    for name, cost in (("new", young), ("old", old)):
+        print(f"{name} vault: a Sign takes {cost.carried:.0f} bytes, {1000 * cost.seconds:.0f} ms")
+
+    # From the old backup: not before the Refresh that R30 asks for, in which it only receives.
+    carol = restore(vault, "Carol", backup)
+    assert sign(vault, "Alice", "Carol") == State.AWAITING_APPROVAL
+    [quarantine] = carol.store.shares.quarantines()
+    assert quarantine.code == "rolled_back"
+    request = vault.run(vault.ask("Refresh", main_group()))
+    assert request.state == State.AWAITING_APPROVAL
+    carol.approve(carol.store.requests.get(request.digest))
+    assert vault.run(request).state == State.SUCCEEDED
+    assert sign(vault, "Alice", "Carol") == State.SUCCEEDED
+
+    # Who joins now.
+    assert vault.run(join(vault, "Dora")).state == State.SUCCEEDED
+    assert sign(vault, "Alice", "Dora") == State.SUCCEEDED
+    assert old.carried < 1.2 * young.carried
+    assert old.seconds < 1.2 * young.seconds

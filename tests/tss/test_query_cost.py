@@ -1,0 +1,166 @@
+"""T07: with many pending requests, the frequent operations still make few queries and use indexes."""
+
+import json
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
+
+from quorate.audit import throttle
+from quorate.db.pipeline import SEPARATOR
+from tests.tss.simulation import Site
+from tss import jobs, selectors, tasks
+from tss.models import Ceremony, TssRequest
+from tss.nodes import sync_response
+from tss.sync import reported_epochs
+
+pytestmark = [pytest.mark.slow, pytest.mark.paired, pytest.mark.timeout(600)]
+
+# Enough for Postgres to prefer an index wherever there is one; benchmarks.api_lists takes a million.
+MANY = 5_000
+# What grows with the number of requests.
+LARGE = {"vaults_group", "tss_tssrequest", "tss_voter", "tss_approval"}
+
+
+def copy(table: str, pk: Any, **changes: str) -> None:
+    """Insert `MANY` copies of a row. `changes` maps a column to SQL in terms of n, the copy's number."""
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT column_name FROM information_schema.columns WHERE table_name = %s", [table])
+        columns = [name for (name,) in cursor.fetchall() if name not in changes and name != "id"]
+        names = ", ".join([*columns, *changes])
+        values = ", ".join([*columns, *changes.values()])
+        source = f"{table}, generate_series(1, {MANY}) AS n WHERE {table}.id = %s"
+        cursor.execute(f"INSERT INTO {table} ({names}) SELECT {values} FROM {source}", [pk])  # noqa: S608
+
+
+@pytest.fixture
+def crowd(db: None) -> Site:
+    """MANY requests that await the approval of Holder C, each for a group of its own."""
+    with connection.cursor() as cursor:
+        # Filling tables, and checking all their constraints at the end, is not what the site's limit is for.
+        cursor.execute("SET LOCAL statement_timeout = 0")
+    site = Site.make()
+    request = site.request()
+    _, bob, carol = site.signers
+    bob.decide(request)
+    number, group = "lpad(n::text, 32, '0')", "lpad(n::text, 32, '0')::uuid"
+    digest = "lpad(n::text, 64, '0')"
+    copy("vaults_group", site.group.pk, id=group)
+    copy("tss_tssrequest", request.pk, id=number, digest=digest, target_group_id=group)
+    copy("tss_voter", request.voters.get(node=carol.node_id).pk, request_id=number)
+    copy("tss_approval", request.approvals.get().pk, request_id=number)
+    analyse()
+    assert TssRequest.objects.count() == MANY + 1
+    return site
+
+
+def analyse() -> None:
+    with connection.cursor() as cursor:
+        cursor.execute("ANALYZE")
+
+
+def scans(act: Callable[[], object], large: set[str] = LARGE) -> tuple[int, set[str]]:
+    """Return how many queries `act` makes, and which large tables it scans in full."""
+    with CaptureQueriesContext(connection) as captured:
+        act()
+    read: set[str] = set()
+    for statement in SEPARATOR.join(query["sql"] for query in captured.captured_queries).split(SEPARATOR):
+        if statement.startswith(("SELECT", "UPDATE", "DELETE")):
+            with connection.cursor() as cursor:
+                cursor.execute(f"EXPLAIN (FORMAT JSON) {statement}")
+                [[plan]] = cursor.fetchall()
+            read |= _scanned(json.loads(plan) if isinstance(plan, str) else plan)
+    return len(captured), read & large
+
+
+def _scanned(plan: Any) -> set[str]:
+    if isinstance(plan, list):
+        return set().union(*map(_scanned, plan))
+    if not isinstance(plan, dict):
+        return set()
+    own = {plan["Relation Name"]} if plan.get("Node Type") == "Seq Scan" else set()
+    return own.union(*map(_scanned, plan.values()))
+
+
+@pytest.mark.story
+def test_t07_everything_that_runs_all_the_time(crowd: Site) -> None:
+    """One test, since the rows take the time."""
+    assert scans(lambda: list(TssRequest.objects.filter(description="no index"))) == (1, {"tss_tssrequest"})
+    sweep_with_nothing_to_do()
+    call_of_a_node(crowd)
+    page_of_a_groups_requests(crowd)
+    life_of_a_request(crowd)
+    sweep_of_many_that_are_due()
+
+
+def test_t07_call_of_a_node_that_has_signed_for_years(site: Site) -> None:
+    """It is told of the one ceremony that is open."""
+    ceremony = site.started()
+    columns = "request_id, vault_id, protocol, changes_shares, dealers, participants, rounds, round, reason,"
+    columns += (
+        " blamed_node_ids, proven, accuser_node_id, early, started_at, progress_at, deadline, finished_at"
+    )
+    with connection.cursor() as cursor:
+        cursor.execute("SET LOCAL statement_timeout = 0")
+        cursor.execute(
+            f"""INSERT INTO tss_ceremony (session_id, attempt, state, {columns})
+            SELECT lpad(n::text, 64, '0'), n + 1, 'succeeded', {columns}
+            FROM tss_ceremony, generate_series(1, {MANY}) AS n"""  # noqa: S608
+        )
+        cursor.execute(
+            """INSERT INTO tss_participant (ceremony_id, node_id, index, name)
+            SELECT past.session_id, node_id, index, name FROM tss_participant, tss_ceremony AS past
+            WHERE past.state = 'succeeded'"""
+        )
+    analyse()
+    ask = sync_response.Ask(frozenset({ceremony.request.digest}), {ceremony.session_id: 0}, {})
+    large = {"tss_ceremony", "tss_participant"}
+    assert scans(lambda: sync_response.read(site.signers[0].row, ask), large)[1] == set()
+    assert scans(tasks.sweep, large)[1] == scans(jobs.count, large)[1] == set()
+    Ceremony.objects.filter(pk=ceremony.pk).update(state="failed")
+    analyse()
+    assert scans(lambda: reported_epochs.compare(site.signers[0].row, {}), large)[1] == set()
+
+
+def sweep_with_nothing_to_do() -> None:
+    queries, scanned = scans(tasks.sweep)
+    assert (scanned, queries <= 5) == (set(), True)
+
+
+def call_of_a_node(site: Site) -> None:
+    """Check the sync of a node that votes on all requests, and of a node that votes on few."""
+    alice, _, carol = site.signers
+    for signer in (alice, carol):
+        for known in (frozenset[str](), frozenset(f"{n:064d}" for n in range(1, 1000))):
+            ask = sync_response.Ask(known, {}, {})
+            throttle.forget()
+            queries, scanned = scans(lambda: sync_response.read(signer.row, ask))  # noqa: B023
+            assert (scanned, queries <= 10) == (set(), True), signer.name
+
+
+def page_of_a_groups_requests(site: Site) -> None:
+    rows = selectors.compatible_requests(vault=site.vault, group_id=site.group.id)
+    queries, scanned = scans(lambda: list(rows.order_by("-created_at", "-id")[:50]))
+    assert (scanned, queries) == (set(), 3)
+
+
+def life_of_a_request(site: Site) -> None:
+    request = site.group.tss_requests.get()
+    assert scans(lambda: site.approve(request))[1] == set()
+    assert scans(lambda: site.start_job(request))[1] == set()
+    assert scans(lambda: reported_epochs.problem(site.vault.id))[1] == set()
+    ceremony = Ceremony.objects.select_related("request").get()
+    assert scans(lambda: site.signers[0].abort(ceremony, 0, code="operator", message="stop"))[1] == set()
+
+
+def sweep_of_many_that_are_due() -> None:
+    """Check that each sweep handles a part, and that the next sweep continues."""
+    overdue = TssRequest.objects.filter(state="AwaitingApproval")
+    overdue.update(expires_at=timezone.now())
+    analyse()
+    before = overdue.count()
+    assert scans(tasks.sweep)[1] == set()
+    assert overdue.count() == before - 200

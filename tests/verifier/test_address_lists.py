@@ -1,0 +1,124 @@
+"""Tests of verifying an address list, as a payer does, against a known holder's node or an anchor (R3)."""
+
+import base64
+import json
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from chains.address_types import KINDS
+from mpc.certificate import Certificate
+from mpc.xpub import ExtendedPublicKey
+from tests.verifier.sample_vault import Document, b64, node_id, vault
+from tests.verifier.test_forgeries import another_vault, signed
+from tests.wire.builders import VAULT
+from verifier.quorate_verify import Fault, Report, base58, extended_root, parse_path, verify
+from wire.address_list import Wanted, address_list
+
+ALICE = node_id("alice")
+
+
+def listed(chain: str = "eth", type: str = "", **changes: Any) -> Document:
+    """Return an address list as the coordinator's response has it."""
+    roots = [ExtendedPublicKey(key.curve, key.root_key, key.chain_code) for key in vault().keys]
+    held = next(each for each in vault().groups.values() if each.roster.role == "main")
+    attested = {"certificate": b64(held.certificate), "manifest": held.roster.encode().decode()}
+    found = address_list(roots, Wanted(chain=chain, type=type, first=3, count=1))
+    return {**found, "attested": attested, **changes}
+
+
+def check(
+    document: Document, *, anchor: str | None = None, node: str | None = ALICE
+) -> tuple[Report, Fault | None]:
+    return verify(json.dumps(document), anchor, node_id=node)
+
+
+def fault_of(document: Document, **known: Any) -> str:
+    _, fault = check(document, **known)
+    assert fault is not None
+    return str(fault)
+
+
+@pytest.mark.parametrize(("chain", "type"), [(chain, type) for chain in KINDS for type in KINDS[chain]])
+def test_r3_a_list_holds_for_who_knows_one_holders_node(chain: str, type: str) -> None:
+    document = listed(chain, type)
+    if chain == "btc-regtest":
+        assert "must be one of" in fault_of(document)
+        return
+    report, fault = check(document)
+    assert fault is None, fault
+    assert document["addresses"][0]["address"] in dict(report.passed).values()
+
+
+def test_r3_an_address_that_the_site_has_changed_is_found() -> None:
+    document = listed("btc")
+    (row,) = document["addresses"]
+    stranger = {**row, "address": "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"}
+    assert "is not of this key" in fault_of(document | {"addresses": [stranger]})
+    moved = {**row, "path": "m/84/0/0/0/4"}
+    assert "is not of this key" in fault_of(document | {"addresses": [moved]})
+    watched = [each.replace("/84/", "/85/") for each in document["descriptors"]]
+    assert "descriptors" in fault_of(document | {"descriptors": watched})
+    # There are none where nothing is listed, and none of a kind that has none.
+    assert check(document | {"addresses": [], "descriptors": []})[1] is None
+    for changes in ({"addresses": []}, {"type": "p2sh"}):
+        assert "descriptors" in fault_of(document | changes)
+
+
+def test_r3_an_address_of_another_chain_is_found() -> None:
+    """Who sends coins to one of the same key on another chain may never see them again."""
+    eth, btc, sol = (listed(chain)["addresses"][0] for chain in ("eth", "btc", "sol"))
+    root = next(each for each in vault().anchor().to_json()["root_keys"] if each["curve"] == "secp256k1")
+    below = extended_root(root).descend(parse_path(sol["path"]))
+    disguised = {"path": sol["path"], "address": base58(below.key[1:])}
+    for chain, row in (("btc", eth), ("eth", btc), ("eth", sol), ("sol", eth), ("sol", disguised)):
+        assert "is not of this key" in fault_of(listed(chain, addresses=[row], descriptors=[])), (chain, row)
+
+
+def test_r3_a_key_that_the_known_node_has_not_signed_is_found() -> None:
+    """The site shows a key of its own, with everything in order."""
+    assert f"{node_id('carol')} is no holder" in fault_of(listed(), node=node_id("carol"))
+    other = another_vault().groups[vault().anchor().main_group_id]
+    attested = {"certificate": b64(other.certificate), "manifest": other.roster.encode().decode()}
+    assert "is not of this key" in fault_of(listed(attested=attested))
+    ours = listed()["attested"]
+    assert "manifest_hash" in fault_of(listed(attested=ours | {"manifest": attested["manifest"]}))
+
+
+def test_r3_r25_a_certificate_that_not_all_signed_for_a_vault_is_found() -> None:
+    attested = listed()["attested"]
+    certificate = bytearray(base64.b64decode(attested["certificate"]))
+    certificate[-1] ^= 1
+    unsigned = base64.b64encode(certificate).decode()
+    assert "is no signature of" in fault_of(listed(attested=attested | {"certificate": unsigned}))
+    statement = Certificate.parse(base64.b64decode(attested["certificate"])).statement
+    local = signed(replace(statement, context=replace(statement.context, domain="local")))
+    assert "is no vault's" in fault_of(listed(attested=attested | {"certificate": b64(local)}))
+
+
+def test_r3_another_vault_of_the_same_holders_is_found() -> None:
+    """The site could show one with the same name."""
+    report, fault = check(listed())
+    assert fault is None
+    assert [VAULT in note for note in report.notes] == [True]
+    text = json.dumps(listed())
+    assert verify(text, None, node_id=ALICE, vault=VAULT)[0].notes == []
+    _, fault = verify(text, None, node_id=ALICE, vault=VAULT[::-1])
+    assert str(fault) == f"vault: these are of vault {VAULT}"
+
+
+def test_r3_a_list_is_checked_against_an_anchor_too() -> None:
+    anchor = vault().anchor().encode().decode()
+    plain = listed()
+    del plain["attested"]
+    assert check(plain, anchor=anchor, node=None)[1] is None
+    assert check(listed(), anchor=anchor)[1] is None
+    assert "ask with attest=1" in fault_of(plain)
+    assert "needs --node" in fault_of(listed(), node=None)
+    other = another_vault().anchor().encode().decode()
+    assert "of another key than the anchor's" in fault_of(listed(), anchor=other)
+    elsewhere = replace(vault().anchor(), vault_id="another").encode().decode()
+    assert "vault_id: is not the anchor's" in fault_of(listed(), anchor=elsewhere)
+    for attested in ({}, None, listed()["attested"] | {"more": ""}):
+        assert fault_of(listed(attested=attested)).startswith("list.attested")

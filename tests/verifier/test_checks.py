@@ -1,0 +1,404 @@
+"""Tests of each verifier check in isolation, because in a whole request a later check often hides a missing
+one.
+"""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from mpc.encoding import tagged_hash
+from tests.chains.evm_builders import BOOK, tokens
+from tests.wire.builders import (
+    BATCH,
+    DAY,
+    EXPECTED,
+    NOW,
+    approval,
+    card,
+    intent,
+    main_group,
+    manifest,
+    policy,
+    reference,
+    rosters,
+)
+from tests.wire.test_passkeys import authenticator, with_passkeys
+from verifier import quorate_verify
+from verifier.quorate_verify import (
+    Check,
+    Fault,
+    Report,
+    Vote,
+    amounts,
+    both_signed,
+    check_approvals,
+    check_intent,
+    check_manifest,
+    check_passkeys,
+    check_policies,
+    check_rosters,
+    check_votes,
+    creators,
+    expected_key,
+    hex_text,
+    hexadecimal,
+    integer,
+    intent_shape,
+    is_canonical,
+    list_of,
+    newest_cards,
+    nullable,
+    one_of,
+    parse_canonical,
+    parse_json,
+    policy_shape,
+    read_lines,
+    read_manifest,
+    read_text,
+    record,
+    sign_shape,
+    string,
+    votes_of,
+)
+from wire.canonical_json import canonical_bytes
+from wire.intent import TYPES, intent_digest
+from wire.passkey_credential import EDDSA
+from wire.required_approvals import votes
+from wire.sign_batch import Batch, BatchItem
+from wire.vault_policy import Spending
+
+ROSTER, WANTED = main_group(), intent("KeyGen")
+ALICE = card("alice").node_id
+
+
+def test_files_are_read_as_editors_save_them() -> None:
+    assert read_text("\ufeffä\r\n".encode(), "it") == "ä\r\n"
+    assert read_lines(b"\xef\xbb\xbfone \r\n\r\n \t\n\ttwo", "it") == [b"one", b"two"]
+    for encoding in ("utf-16", "utf-16-le", "utf-16-be"):
+        for read in (read_text, read_lines):
+            with pytest.raises(Fault, match=r"^it: is saved as UTF-16"):
+                read("one".encode(encoding), "it")
+    # Its mark alone, before letters that have no zero byte.
+    with pytest.raises(Fault, match="UTF-16"):
+        read_lines("\u4e00".encode("utf-16"), "it")
+    with pytest.raises(Fault, match=r"^it: is not UTF-8"):
+        read_text("ä".encode("latin-1"), "it")
+
+
+@pytest.mark.parametrize(
+    ("check", "good", "bad"),
+    [
+        (hexadecimal(2), ["00ff"], ["", "00f", "00FF", "00ff00", "00ff\n", b"00ff", None]),
+        (hexadecimal(2, optional=True), ["", "00ff"], ["00", None]),
+        (hex_text(2), ["00", "00ff"], ["", "0", "0g", "AB", "00ff00", b"00", None]),
+        (hex_text(2, empty=True), ["", "00ff"], ["00ff00", None]),
+        (integer(1, 3), [1, 3], [0, 4, True, 2.0, "2", None]),
+        (string(2), ["", "é "], ["abc", ["a"], None]),
+        (string(2, visible=True), ["!~"], ["", "a ", "é", "a\n", None]),
+        (one_of("a", 1), ["a", 1], ["b", True, 1.0, None]),
+        (list_of(integer(), 2), [[], [0, 1]], [[0, 1, 2], [0, -1], (0, 1), None]),
+        (nullable(integer()), [None, 0], [-1, ""]),
+        (record(a=integer()), [{"a": 0}], [{}, {"a": 0, "b": 0}, {"a": -1}, ["a"], None]),
+        (creators, [{}, {"Sign": ["admin", "robot"]}], [{"Sing": []}, {"Sign": ["all"]}, [], None]),
+        (
+            amounts,
+            [{"ETH": "0"}, {"ETH": "10.05", "BTC": "0.1"}],
+            [{"ETH": each} for each in ("", "01", ".5", "1.", "1.0", "-1", "1e3", 1)] + [[], None],
+        ),
+        (
+            expected_key,
+            [each.to_json() for each in EXPECTED],
+            [EXPECTED[0].to_json() | {"curve": "ed25519"}, EXPECTED[1].to_json() | {"curve": "P-256"}, None],
+        ),
+        (sign_shape, [BATCH.to_json()], [BATCH.to_json() | {"payloads": [{}]}, None]),
+        (
+            intent_shape,
+            [intent(type).to_json() for type in TYPES],
+            [intent("Sign").to_json() | {"type": "Export"}, None],
+        ),
+        (
+            policy_shape,
+            [policy().to_json(), policy(book=BOOK).to_json()],
+            [policy().to_json() | {"export_approvals": 2}, policy().to_json() | {"book": {}}, None],
+        ),
+    ],
+    ids=lambda given: getattr(given, "__qualname__", "").partition(".")[0],
+)
+def test_r8_a_value_has_one_form(check: Check, good: list[Any], bad: list[Any]) -> None:
+    for value in good:
+        check(value, "it")
+    for value in bad:
+        with pytest.raises(Fault, match=r"^it"):
+            check(value, "it")
+
+
+def test_r8_a_document_has_one_text() -> None:
+    assert parse_canonical('{"a":["é",1],"b":null}', "it") == {"a": ["é", 1], "b": None}
+    for text in (
+        '{"b":0,"a":0}',
+        "[1, 2]",
+        '"\\u00e9"',
+        '"e\u0301"',
+        '"\ud800"',
+        "1.5",
+        "NaN",
+        '{"a":0,"a":0}',
+        "",
+        1,
+    ):
+        with pytest.raises(Fault, match=r"^it: "):
+            parse_canonical(text, "it")
+    for text, said in (("[1.5]", "contains 1.5,"), ("NaN", "contains NaN,"), ("{", "is not JSON")):
+        with pytest.raises(Fault, match=f"^it: {said}"):
+            parse_json(text, "it")
+    nested: list[Any] = []
+    for _ in range(10_000):
+        nested = [nested]
+    assert not is_canonical("[]", nested)
+
+
+def test_a_field_too_many_and_one_too_few_are_named() -> None:
+    for value, said in (({}, "it.a: is missing"), ({"a": 0, "b": 0}, "it.b: is not known here")):
+        with pytest.raises(Fault, match=f"^{said}$"):
+            record(a=integer())(value, "it")
+
+
+def fault_of_roster(shown: dict[str, Any]) -> str:
+    """Of one that the intent names, whatever it says."""
+    text, asked = canonical_bytes(shown), WANTED.to_json()
+    named = asked["target"] | {"manifest_hash": tagged_hash("quorate/manifest/v1", text).hex()}
+    with pytest.raises(Fault) as caught:
+        check_manifest(text.decode(), named, asked, "manifest")
+    return caught.value.what
+
+
+def test_r7_a_roster_is_of_the_intents_vault_group_and_epoch() -> None:
+    others: dict[str, Any] = dict.fromkeys(("organisation_id", "vault_id", "group_id"), "another")
+    others |= {"role": "recovery", "threshold": 3, "epoch": 2, "more": 1}
+    for name, value in others.items():
+        assert fault_of_roster(ROSTER.to_json() | {name: value}) == f"manifest.{name}"
+
+
+def test_r7_every_card_of_a_roster_is_its_holders_own() -> None:
+    first, *others = ROSTER.to_json()["holders"]
+    for name, changed in {
+        "index": first | {"index": 2},
+        "node_id": first | {"card": first["card"] | {"node_id": card("mallory").node_id}},
+        "signature": first | {"card": first["card"] | {"version": 2}},
+    }.items():
+        shown = ROSTER.to_json() | {"holders": [changed, *others]}
+        assert fault_of_roster(shown) == f"manifest.holders[0].{name}"
+    everybody = replace(ROSTER, threshold=3).encode().decode()
+    assert read_manifest(everybody, "manifest")["threshold"] == 3
+
+
+def test_r7_of_two_cards_the_later_one_holds() -> None:
+    first, later = (replace(ROSTER, holders=(card("alice", version=number),)).to_json() for number in (1, 2))
+    for given in ((first, later), (later, first), (None, later)):
+        assert newest_cards(*given)[ALICE]["version"] == 2
+
+
+def test_r1_the_service_may_hold_all_shares_but_one_of_those_that_sign() -> None:
+    def found(*kinds: str) -> str:
+        cards = tuple(
+            card(name, kind=kind) for name, kind in zip(("alice", "bob", "carol"), kinds, strict=True)
+        )
+        roster = replace(ROSTER, holders=cards)
+        shown = {"manifest": roster.encode().decode(), "source_manifest": ""}
+        try:
+            check_rosters(shown, intent("KeyGen", target=reference(roster)).to_json(), Report())
+        except Fault as fault:
+            return fault.what
+        return ""
+
+    assert (found("api", "service", "api"), found("api", "service", "service")) == ("", "target roster")
+
+
+def test_r8_who_is_asked_are_different_holders_of_the_source() -> None:
+    target, source = rosters("Refresh")
+    assert source is not None
+    shown = {"manifest": target.encode().decode(), "source_manifest": source.encode().decode()}
+    asked = intent("Refresh").to_json()
+    check_rosters(shown, asked, Report())
+    for others in ([ALICE, ALICE], [ALICE, card("mallory").node_id]):
+        with pytest.raises(Fault, match="eligible"):
+            check_rosters(shown, asked | {"eligible": others}, Report())
+
+
+@pytest.mark.parametrize("same", ["id", "public_key"])
+def test_p04_r7_one_passkey_under_two_holders_is_found(same: str) -> None:
+    first, second = (authenticator(name).credential() for name in ("alice", "bob"))
+    twin = replace(second, **{same: getattr(first, same)})
+    holders = (with_passkeys("alice", first), with_passkeys("bob", twin), card("carol"))
+    assert fault_of_roster(replace(ROSTER, holders=holders).to_json()) == "manifest.holders"
+
+
+def checked(type: str, changes: dict[str, Any]) -> str:
+    """Return the verifier's objection to an intent of this type with these fields, or "" if it has none."""
+    asked = intent(type).to_json() | changes
+    text = canonical_bytes(asked)
+    shown = {"intent": asked, "canonical": text.decode(), "digest": intent_digest(text).hex()}
+    try:
+        assert check_intent(shown)[1] == intent_digest(text)
+    except Fault as fault:
+        return fault.what
+    return ""
+
+
+REFRESH, MOVE = intent("Refresh").to_json(), intent("RoleChange").to_json()
+
+
+@pytest.mark.parametrize(
+    ("type", "changes", "part"),
+    [
+        *((type, {}, "") for type in TYPES),
+        ("KeyGen", {"source": REFRESH["source"]}, "source"),
+        ("Refresh", {"source": None}, "source"),
+        ("Refresh", {"source": REFRESH["source"] | {"certificate_hash": ""}}, "source"),
+        ("KeyGen", {"expected": REFRESH["expected"]}, "expected"),
+        ("Refresh", {"expected": REFRESH["expected"][:1]}, "expected"),
+        ("KeyGen", {"eligible": REFRESH["eligible"]}, "eligible"),
+        ("Refresh", {"eligible": []}, "eligible"),
+        ("Sign", {"protocol": "sign-ecdsa/2"}, "protocol"),
+        ("RoleChange", {"protocol": "reshare/1"}, "protocol"),
+        ("Refresh", {"protocol": ""}, "protocol"),
+        ("Refresh", {"replaces": intent("Recovery").to_json()["replaces"]}, "replaces"),
+        ("Sign", {"retires": REFRESH["retires"]}, "retires"),
+        ("PolicyChange", {"new_policy_hash": ""}, "new_policy_hash"),
+        ("Refresh", {"new_policy_hash": "00" * 32}, "new_policy_hash"),
+        ("RoleChange", {"original_main": ""}, "original_main"),
+        ("Refresh", {"original_main": MOVE["original_main"]}, "original_main"),
+        ("Refresh", {"expires": NOW + 7 * DAY}, ""),
+        ("Refresh", {"expires": NOW + 7 * DAY + 1}, "expires"),
+        ("Refresh", {"expires": NOW}, "expires"),
+    ],
+)
+def test_r8_what_fits_a_type(type: str, changes: dict[str, Any], part: str) -> None:
+    assert checked(type, changes) == (part and f"intent.{part}")
+
+
+def test_private_keys_go_only_to_a_key_that_their_recipient_has_signed() -> None:
+    export = intent("Export").to_json()["export"]
+    for name, value, part in (("node_id", ALICE, "node_id"), ("key", "11" * 32, "signature")):
+        assert checked("Export", {"export": export | {name: value}}) == f"intent.export.{part}"
+
+
+def test_r12_a_policy_follows_the_one_that_governs() -> None:
+    new = policy(predecessor=bytes(range(32)))
+    shown = {"policy": policy().encode().decode(), "new_policy": new.encode().decode()}
+    with pytest.raises(Fault) as caught:
+        check_policies(shown, intent("PolicyChange", new_policy_hash=new.hash()).to_json())
+    assert caught.value.what == "new_policy.predecessor"
+
+
+@pytest.mark.parametrize("type", TYPES)
+def test_r12_it_asks_for_as_many_votes_as_nodes_do(type: str) -> None:
+    target, _ = rosters(type)
+    creators = dict.fromkeys(TYPES, ("admin",))
+    for required, for_export in ((2, 2), (2, 3), (3, 2), (2, 5)):
+        rules = policy(creators=creators, required_approvals=required, export_approvals=for_export)
+        asked = intent(type)
+        found = votes_of(asked.to_json(), target.node_ids, rules.to_json())
+        expected = votes(asked, target, rules)
+        assert [(each.side, [*each.node_ids], each.needed) for each in found] == [
+            (each.side, [*each.node_ids], each.needed) for each in expected
+        ]
+
+
+def test_r16_of_a_group_that_becomes_main_as_many_agree_as_can_sign() -> None:
+    target = manifest("dave", "erin", "frank", role="signing")
+    asked = intent("RoleChange", target=reference(target))
+    _, found = votes_of(asked.to_json(), target.node_ids, policy().to_json())
+    assert (found.side, found.needed) == ("target", votes(asked, target, policy())[1].needed) == ("target", 2)
+
+
+def test_r35_a_large_payment_asks_for_more_votes(monkeypatch: pytest.MonkeyPatch) -> None:
+    rules = policy(book=BOOK, spending=(Spending({"USDC": 12_500 * 10**36, "ETH": 10**36}, 3),))
+    target, _ = rosters("Sign")
+    for type, amount, needed in (("Sign", 1, 2), ("Sign", 12_500_000_001, 3), ("PolicyChange", 0, 3)):
+        batch = Batch("ecdsa", "keccak256", (BatchItem(tokens(amount)),))
+        asked = intent(type, sign=batch if amount else None)
+        (right,) = votes(asked, target, rules)
+        (found,) = votes_of(asked.to_json(), target.node_ids, rules.to_json())
+        assert found.needed == right.needed == needed
+    monkeypatch.setattr(quorate_verify, "load_reader", lambda: None)
+    with pytest.raises(Fault, match="copy it beside"):
+        votes_of(intent("Sign").to_json(), target.node_ids, rules.to_json())
+    assert votes_of(intent("Sign").to_json(), target.node_ids, policy().to_json())
+
+
+def test_a_rejection_loses_a_vote_that_is_not_open_any_more() -> None:
+    votes, decisions = [Vote("target", ["a", "b", "c"], 2)], {"a": "reject", "b": "approve"}
+    report = Report()
+    check_votes(votes, decisions, True, report)
+    assert report.notes == ["OPEN: target vote: 1 of 3 holders approve, 2 are needed"]
+    with pytest.raises(Fault, match="a has rejected"):
+        check_votes(votes, decisions | {"c": "approve"}, False, report)
+    check_votes(votes, {"b": "approve", "c": "approve"}, False, report)
+    assert report.passed == [("target vote", "2 of 3 holders approve, 2 are needed: b, c")]
+
+
+@pytest.mark.parametrize(
+    ("by_node", "by_passkey", "said"),
+    [
+        ("approve", "", ""),
+        ("", "approve", ""),
+        ("approve", "approve", "approve"),
+        ("approve", "reject", "reject"),
+        ("", "withdraw", "withdraw"),
+        ("reject", "withdraw", "reject"),
+        ("reject", "", "reject"),
+        ("withdraw", "", "withdraw"),
+    ],
+)
+def test_r7_a_holder_approves_with_all_its_signatures_and_rejects_with_one(
+    by_node: str, by_passkey: str, said: str
+) -> None:
+    given = [{ALICE: decision} if decision else {} for decision in (by_node, by_passkey)]
+    assert both_signed(given[0], given[1], {ALICE: {"method": "both"}}).get(ALICE, "") == said
+
+
+def test_p08_a_node_rejects_whenever_it_likes() -> None:
+    digest = WANTED.digest()
+    late = approval("alice", digest, "reject", time=NOW - 1).to_json()
+    keys = {ALICE: card("alice").signing_key}
+    assert check_approvals([late], WANTED.to_json(), digest, keys) == {ALICE: "reject"}
+    last = approval("alice", digest, time=WANTED.expires).to_json()
+    assert check_approvals([last], WANTED.to_json(), digest, keys) == {ALICE: "approve"}
+
+
+def test_p08_p09_a_passkey_decides_once_in_time_and_in_one_reading() -> None:
+    device = authenticator(algorithm=EDDSA)
+    cards = {ALICE: with_passkeys("alice", device.credential(), method="both").body()}
+
+    def vote(**changes: Any) -> dict[str, Any]:
+        said: dict[str, Any] = {"digest": WANTED.digest(), "node_id": ALICE, "time": NOW}
+        return device.vote(**said | changes).to_json()
+
+    def check(*given: dict[str, Any]) -> dict[str, str]:
+        return check_passkeys([*given], WANTED.to_json(), WANTED.digest(), cards)
+
+    assert check(vote()) == {ALICE: "approve"}
+    assert check(vote(time=NOW - 1, decision="reject")) == {ALICE: "reject"}
+    # Many passkeys are kept in a cloud, and say so.
+    assert check(vote(time=WANTED.expires, flags=0x1D)) == {ALICE: "approve"}
+    # Not every browser says that the page was the site's own.
+    silent = device.vote(digest=WANTED.digest(), node_id=ALICE, time=NOW, cross_origin=None).to_json()
+    assert check(silent) == {ALICE: "approve"}
+    for given, part in (
+        ([vote(time=NOW - 1)], "[0].time"),
+        ([vote(), vote()], "[1].node_id"),
+        ([vote() | {"client_data": b"[]".hex()}], "[0].client_data"),
+        ([vote(type="webauthn.create")], "[0].client_data"),
+        ([vote(cross_origin=True)], "[0].client_data"),
+        ([vote(rp_id="evil.example")], "[0].authenticator_data"),
+        ([vote(flags=1)], "[0].authenticator_data"),
+        ([vote() | {"authenticator_data": "00"}], "[0].authenticator_data"),
+        ([vote() | {"authenticator_data": vote()["authenticator_data"][:64]}], "[0].authenticator_data"),
+    ):
+        with pytest.raises(Fault) as caught:
+            check(*given)
+        assert caught.value.what == f"approvals (of passkeys){part}"
+    with pytest.raises(Fault, match="more: is not known"):
+        check(vote() | {"more": 1})

@@ -1,0 +1,210 @@
+"""Tests of the verifier as a single-file program on another machine, and of its error messages (R3)."""
+
+import ast
+import json
+import shutil
+import signal
+import subprocess
+import sys
+from contextlib import chdir, redirect_stdout
+from dataclasses import replace
+from io import StringIO
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from mpc.xpub import ExtendedPublicKey, parse_path
+from tests.chains.eip712_builders import data, permit
+from tests.verifier.sample_vault import imported, vault
+from tests.verifier.test_receipts import PAID, receipt
+from tests.wire.builders import EXPECTED
+from verifier import quorate_read, quorate_verify
+from verifier.quorate_verify import addresses
+from wire.payloads import completed
+from wire.sign_batch import Batch, Payload
+from wire.trust_anchor import Anchor
+
+SOURCE, READER = Path(quorate_verify.__file__), Path(quorate_read.__file__)
+Run = subprocess.CompletedProcess[str]
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Path:
+    """Another machine: the program, a real request, the anchor, and nothing else."""
+    shutil.copy(SOURCE, tmp_path / "quorate_verify.py")
+    (tmp_path / "request.json").write_text(json.dumps(vault().documents["Recovery"], indent=1))
+    # With the newline that a shell's redirection of the export leaves.
+    (tmp_path / "anchor.json").write_text(vault().anchor().encode().decode() + "\n")
+    return tmp_path
+
+
+def start(folder: Path, *arguments: str) -> Run:
+    """-I and -S: no environment, no site-packages, not even the script's own folder."""
+    command = [sys.executable, "-I", "-S", "quorate_verify.py", *arguments]
+    return subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=60, env={})
+
+
+OF_THE_KEY = ("request.json", "--anchor", "anchor.json")
+
+
+def verified(folder: Path, *arguments: str) -> Run:
+    """Run the verifier in this process, with `folder` as the working directory."""
+    given, out = [*OF_THE_KEY, *arguments], StringIO()
+    with chdir(folder), redirect_stdout(out):
+        return Run(given, quorate_verify.main(given), out.getvalue())
+
+
+def child_of(anchor: Anchor, path: str) -> ExtendedPublicKey:
+    (key,) = (each for each in anchor.root_keys if each.curve == "secp256k1")
+    return ExtendedPublicKey("secp256k1", key.root_key, key.chain_code).derive(parse_path(path))
+
+
+@pytest.mark.parametrize("source", [SOURCE, READER], ids=lambda path: path.name)
+def test_it_imports_the_standard_library_only(source: Path) -> None:
+    tree = ast.parse(source.read_text(), feature_version=(3, 9))
+    imported = set()
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            imported |= {name.name for name in node.names}
+        elif isinstance(node, ast.ImportFrom):
+            imported.add(node.module or "")
+    # Each other, by the name that they have here and by that which they have alone.
+    own = {"verifier", "quorate_verify"}
+    assert {name.split(".")[0] for name in imported} <= sys.stdlib_module_names | own
+    assert not imported & {"os", "socket", "subprocess", "urllib", "http"}
+
+
+@pytest.mark.slow
+def test_r3_it_needs_nothing_but_its_file(folder: Path) -> None:
+    done = start(folder, *OF_THE_KEY)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert "Everything that was checked holds" in done.stdout
+    assert vault().documents["Recovery"]["digest"] in done.stdout
+    for key in vault().anchor().root_keys:
+        assert ExtendedPublicKey(key.curve, key.root_key, key.chain_code).encode() in done.stdout
+
+
+def test_a_fault_is_named_and_the_exit_status_tells(folder: Path) -> None:
+    document = json.loads((folder / "request.json").read_text())
+    document["approvals"][1]["time"] += 1
+    (folder / "request.json").write_text(json.dumps(document))
+    done = verified(folder)
+    assert done.returncode == 1
+    assert "FAILED  approvals[1].signature: is not that of quo" in done.stdout
+    assert "holds" not in done.stdout
+
+
+@pytest.mark.slow
+def test_r34_a_receipt_is_read_by_a_second_file_beside_it(folder: Path) -> None:
+    document = receipt()
+    (folder / "request.json").write_text(json.dumps(document))
+    (folder / "anchor.json").write_text(imported().anchor().encode().decode())
+    alone = start(folder, *OF_THE_KEY)
+    assert (alone.returncode, "FAILED  quorate_read.py: is missing" in alone.stdout) == (1, True)
+    shutil.copy(READER, folder)
+    done = start(folder, *OF_THE_KEY)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert "\n  Pay 1 ETH to " in done.stdout
+    assert done.stdout.endswith("has arrived, its chain tells.\n")
+    # What the second file finds wrong is said like everything else.
+    shown = completed(Batch("ecdsa", "", (), (Payload("evm-typed", data(permit())),)), EXPECTED[0].extended())
+    (folder / "request.json").write_text(json.dumps(receipt(replace(shown, items=PAID.items))))
+    done = start(folder, *OF_THE_KEY)
+    assert (done.returncode, done.stderr) == (1, "")
+    assert "FAILED  intent.sign.items: are not what its payloads stand for" in done.stdout
+
+
+@pytest.mark.slow
+def test_the_report_can_be_read_by_a_program(folder: Path) -> None:
+    good = verified(folder, "--json")
+    report: dict[str, Any] = json.loads(good.stdout)
+    assert (good.returncode, report["valid"], report["fault"]) == (0, True, None)
+    assert "share set" in {each["thing"] for each in report["holds"]}
+    bad = verified(folder, "--json", "--path", "m/0'")
+    report = json.loads(bad.stdout)
+    assert (bad.returncode, report["valid"], report["fault"]["what"]) == (1, False, "path")
+
+
+@pytest.mark.slow
+def test_r3_the_path_from_anchor_to_address(folder: Path) -> None:
+    child = child_of(vault().anchor(), "m/44/60/0/0/7")
+    own = addresses(child.key)["Bitcoin P2WPKH"]
+    options = ("--path", "m/44/60/0/0/7", "--xpub", child.encode())
+    good = verified(folder, *options, "--address", own)
+    assert good.returncode == 0
+    assert f"ok      address: {own} is the key at m/44/60/0/0/7 (Bitcoin P2WPKH)" in good.stdout
+    assert f"ok      Bitcoin P2WPKH address at m/44/60/0/0/7: {own}" in verified(folder, *options).stdout
+    bad = verified(folder, *options, "--address", "1BgGZ9tcN4rm9KBzDn7KprQz87SZ26SAMH")
+    assert (bad.returncode, "FAILED  address" in bad.stdout) == (1, True)
+
+
+def test_without_an_anchor_it_says_what_it_lacks(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (folder / "request.json").write_text(json.dumps(vault().documents["KeyGen"]))
+    request = str(folder / "request.json")
+    assert quorate_verify.main([request]) == 1
+    assert "FAILED  anchor: is needed" in capsys.readouterr().out
+    assert quorate_verify.main([request, "--open"]) == 0
+    assert "note    OPEN: before a KeyGen is done there is no anchor" in capsys.readouterr().out
+
+
+def test_a_receipt_is_said_only_where_everything_holds(folder: Path) -> None:
+    (folder / "request.json").write_text(json.dumps(receipt()))
+    (folder / "anchor.json").write_text(imported().anchor().encode().decode())
+    stranger = ("--address", "1KFHE7w8BhaENAswwryaoccDb6qcT6DbYY")
+    for given, code, says in (((), 0, True), (stranger, 1, False)):
+        done, report = verified(folder, *given), json.loads(verified(folder, "--json", *given).stdout)
+        assert (done.returncode, "Pay 1 ETH" in done.stdout.partition("ok  ")[0]) == (code, says)
+        assert ("FAILED  address" in done.stdout, bool(report["receipt"])) == (not says, says)
+
+
+def test_a_file_in_another_encoding_is_an_error_of_use(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (folder / "anchor.json").write_text(vault().anchor().encode().decode(), encoding="utf-16")
+    with pytest.raises(SystemExit) as caught:
+        verified(folder)
+    assert (caught.value.code, "anchor.json: is saved as UTF-16" in capsys.readouterr().err) == (2, True)
+
+
+def test_what_the_site_sends_cannot_drive_the_terminal(folder: Path) -> None:
+    document = json.loads((folder / "request.json").read_text())
+    document["approvals"][0]["\x1b[2J\u202eall is wéll"] = 1
+    (folder / "request.json").write_text(json.dumps(document))
+    done = verified(folder)
+    assert done.returncode == 1
+    assert "\\x1b[2J\\u202eall is wéll" in done.stdout
+    assert "\x1b" not in done.stdout
+
+
+def test_help_says_what_is_proved_and_what_is_not(folder: Path) -> None:
+    text = start(folder, "--help").stdout
+    assert "Exit status 0 proves" in text
+    assert "It does not prove" in text
+
+
+def test_a_file_that_is_not_there_is_an_error_of_use(folder: Path) -> None:
+    done = start(folder, "other.json")
+    assert (done.returncode, "other.json" in done.stderr) == (2, True)
+
+
+@pytest.mark.parametrize("error", [EOFError, KeyboardInterrupt, MemoryError])
+def test_it_ends_in_words_that_quote_nothing(
+    error: type[BaseException], capsys: pytest.CaptureFixture[str]
+) -> None:
+    def program() -> int:
+        raise error("the password")
+
+    before = signal.getsignal(signal.SIGPIPE)
+    try:
+        assert quorate_verify.in_words(program) == 1
+        # Whoever reads only the beginning ends it without a word, and no letter does.
+        assert signal.getsignal(signal.SIGPIPE) == signal.SIG_DFL
+        assert sys.stdout.errors == "backslashreplace"
+        with redirect_stdout(StringIO()):
+            assert quorate_verify.in_words(lambda: 0) == 0
+    finally:
+        signal.signal(signal.SIGPIPE, before)
+    said = capsys.readouterr().out
+    assert "FAILED" in said
+    assert "password" not in said

@@ -1,0 +1,243 @@
+"""Tests of signature receipts: who approved what, in readable text, and the validity of each signature (R3,
+R9, R34).
+"""
+
+import copy
+import gzip
+import json
+from hashlib import sha512
+from typing import Any
+
+import pytest
+from coincurve import PrivateKey, PublicKey
+
+from chains.bitcoin.transaction import Transaction
+from chains.decoders import rlp
+from mpc.base58 import b58encode
+from mpc.curves import curve_named
+from mpc.message_hash import hash_message
+from mpc.signing import Signature, Tweak
+from mpc.xpub import ExtendedPublicKey
+from tests.chains import test_bitcoin
+from tests.chains.eip712_builders import data, permit
+from tests.chains.evm_builders import PAYEE, PAYEE_TEXT, transaction
+from tests.chains.misdecoded_transactions import TIERS, UNDERSTATED
+from tests.chains.psbt_builders import Coin, payment
+from tests.chains.test_bitcoin import BTC
+from tests.chains.test_effects import VECTORS
+from tests.chains.test_solana import TRANSFER, TWO
+from tests.verifier.sample_vault import Document, Vault, imported, node_id
+from tests.wire.builders import EXPECTED, VAULT, intent, policy
+from verifier import quorate_read, quorate_verify
+from verifier.quorate_read import ethereum_id
+from verifier.quorate_verify import Fault, Report, Signed, addresses, check_signatures, extended_root, verify
+from wire.payloads import completed, readings
+from wire.sign_batch import Batch, BatchItem, Payload
+
+PAYMENT = transaction(PAYEE, value=10**18)
+PAID = Batch("ecdsa", "keccak256", (BatchItem(PAYMENT, (44, 60, 0, 0, 0)),))
+
+
+def signature(batch: Batch, item: BatchItem) -> bytes:
+    """With the private keys of the vault that came in: 1 on each curve."""
+    message, curve = hash_message(batch.hash, item.message), curve_named(batch.curve)
+    (root,) = (each for each in EXPECTED if each.curve == batch.curve)
+    key, secret = ExtendedPublicKey(root.curve, root.root_key, root.chain_code, rule=batch.rule), 1
+    for step in item.path:
+        secret = (secret + curve.decode_int(key.child_tweak(step)[0])) % curve.order
+        key = key.child(step)
+    for tweak in item.tweaks:
+        if tweak.x_only and PrivateKey(curve.encode_int(secret)).public_key.format()[0] == 3:
+            secret = -secret
+        secret = (secret + curve.decode_int(tweak.scalar)) % curve.order
+    if batch.scheme == "ecdsa":
+        return PrivateKey(curve.encode_int(secret)).sign_recoverable(message, hasher=None)[:64]
+    if batch.scheme == "bip340":
+        return PrivateKey(curve.encode_int(secret)).sign_schnorr(message)
+    nonce = curve.base_multiply(curve.encode_int(5)).encoded
+    challenge = int.from_bytes(sha512(nonce + key.key + message).digest(), "little")
+    return nonce + curve.encode_int((5 + challenge * secret) % curve.order)
+
+
+def receipt(batch: Batch = PAID) -> Document:
+    """As the site answers it."""
+    (held,) = imported().groups.values()
+    made = Vault(groups=imported().groups, keys=imported().keys)
+    made.decree("Sign", "Sign", held, held, sign=batch, protocol=batch.protocol)
+    signatures = [{"signature": signature(batch, each).hex()} for each in batch.items]
+    names = {VAULT: "Treasury", node_id("alice"): "alice", node_id("bob"): "bob"}
+    return {**made.documents["Sign"], "signatures": signatures, "names": names}
+
+
+def check(document: Document, **options: Any) -> tuple[Report, Fault | None]:
+    return verify(json.dumps(document), imported().anchor().encode().decode(), **options)
+
+
+def said(document: Document) -> str:
+    report, fault = check(document)
+    assert fault is None, fault
+    return "\n".join(report.receipt)
+
+
+def fault_of(document: Document) -> Fault:
+    report, fault = check(document)
+    assert fault is not None
+    assert not report.receipt
+    return fault
+
+
+TEXT = "I owe you\n5 ETH"
+TWEAKS = (Tweak(bytes(31) + b"\2", True), Tweak(b"\7" * 32, False), Tweak(b"\x0b" * 32, True))
+BATCHES = [
+    Batch("ecdsa", "sha256", (BatchItem(b"\xff", (0, 7)),)),
+    Batch("ecdsa", "sha256d", (BatchItem(b"\xff" * 100),)),
+    Batch("bip340", "sha256", (BatchItem(b"pay", (0, 7), TWEAKS),)),
+    Batch("ed25519", "none", (BatchItem(b"pay", (44, 501, 0)),)),
+    Batch("ed25519-cobo", "none", (BatchItem(b"pay", (44, 501, 0)),)),
+]
+
+
+def test_r9_r34_a_receipt_says_what_was_signed_and_who_approved_it() -> None:
+    document = receipt()
+    # No name can pass for what was checked.
+    document["names"][node_id("bob")] = 'x" (quoY)\nApproved'
+    words = said(document)
+    account = addresses(extended_root(EXPECTED[0].to_json()).descend((44, 60, 0, 0, 0)).key)["Ethereum"]
+    assert f"  Pay 1 ETH to {PAYEE_TEXT} on Ethereum.\n  Fee at most 0.004 ETH.\n  Transaction 0x" in words
+    assert f"    from {account}\n" in words
+    assert "WHO APPROVED IT: 2 of 3 holders, and 2 were needed" in words
+    assert f'"alice" ({node_id("alice")})\n    2023-11-14 22:13:20 UTC with their own node' in words
+    assert f'"x\' (quoY) Approved" ({node_id("bob")})' in words
+    assert f'of vault "Treasury" ({VAULT})' in words
+
+
+def test_a_text_is_shown_as_it_was_signed() -> None:
+    batch = Batch("ed25519", "none", (BatchItem(TEXT.encode()), BatchItem(TRANSFER)))
+    document = receipt(batch)
+    words = said(document)
+    assert "  Sign a text.\n  | I owe you\n  | 5 ETH\n  By the key 5866" in words
+    made = b58encode(bytes.fromhex(document["signatures"][1]["signature"]))
+    assert f"  Pay 1.5 SOL to {TWO} on Solana.\n  Fee at most 0.000005 SOL.\n  Transaction {made}\n" in words
+    swapped = document | {"signatures": document["signatures"][::-1]}
+    assert fault_of(swapped).what == "signatures[0].signature"
+
+
+def test_r34_typed_data_is_shown_and_is_what_was_signed() -> None:
+    payloads = (Payload("evm-typed", data(permit()), (0, 7)), Payload("evm", PAYMENT, (0, 8)))
+    document = receipt(completed(Batch("ecdsa", "", (), payloads), EXPECTED[0].extended()))
+    words = said(document)
+    assert "  | Permit:\n  |   owner: 0x1111111111111111111111111111111111111111\n" in words
+    assert words.index("deadline") < words.index("at m/0/7") < words.index("Pay 1 ETH")
+    spoilt = copy.deepcopy(document["intent"])
+    spoilt["sign"]["payloads"][0]["data"] = data(permit(value=1)).hex()
+    with pytest.raises(Fault, match="items: are not what its payloads stand for"):
+        quorate_read.readings(spoilt)
+    spoilt["sign"]["payloads"][1]["data"] = b"text".hex()
+    with pytest.raises(Fault, match="is no evm that can be read"):
+        quorate_read.readings(spoilt)
+
+
+def test_r34_a_payment_of_bitcoins_says_whom_it_pays_and_its_id() -> None:
+    root = EXPECTED[0].extended()
+    coins = payment(
+        root, [Coin(BTC, kind) for kind in ("p2pkh", "p2sh-p2wpkh", "p2wpkh")], [(BTC, test_bitcoin.PAYEE)]
+    )
+    batch = completed(Batch("ecdsa", "", (), (Payload("psbt", coins.serialize()),)), root)
+    made = [Signature(signature(batch, item), b"") for item in batch.items]
+    (reading,) = readings(batch, root)
+    transaction = Transaction.parse(bytes.fromhex(reading.signed(made)["transaction"]))
+    words = said(receipt(batch))
+    assert (
+        f"  Pay 1 BTC to {test_bitcoin.PAYEE_TEXT} on Bitcoin.\n  Fee at most 2 BTC.\n  | Input 0: " in words
+    )
+    assert f"  Transaction {transaction.txid[::-1].hex()}\n\nWHO APPROVED" in words
+
+
+@pytest.mark.parametrize("batch", BATCHES, ids=lambda batch: f"{batch.scheme} {batch.hash}")
+def test_signatures_of_every_scheme_are_verified(batch: Batch) -> None:
+    document = receipt(batch)
+    (signed,) = check_signatures(document["signatures"], document["intent"])
+    assert signed.message == batch.items[0].message
+    made = bytearray(signed.signature)
+    made[40] ^= 1
+    for spoilt in ([{"signature": made.hex()}], [], [{}], [None], None):
+        with pytest.raises(Fault, match="signatures"):
+            check_signatures(spoilt, document["intent"])
+    with pytest.raises(Fault, match="expected: has no key"):
+        check_signatures(document["signatures"], document["intent"] | {"expected": []})
+
+
+def test_which_of_two_nonces_signed_is_known() -> None:
+    """The id of a transaction depends on it."""
+    document = receipt(Batch("ecdsa", "sha256", tuple(BatchItem(bytes([each])) for each in range(8))))
+    found = check_signatures(document["signatures"], document["intent"])
+    assert {each.odd for each in found} == {False, True}
+    for each in found:
+        recoverable = each.signature + bytes([each.odd])
+        assert PublicKey.from_signature_and_message(recoverable, each.message).format() == each.key
+
+
+def test_what_is_signed_is_said_before_it_is() -> None:
+    document = receipt(Batch("ecdsa", "keccak256", (BatchItem(PAYMENT), BatchItem(PAYMENT))))
+    del document["signatures"]
+    report, fault = check(document)
+    assert fault is None, fault
+    words = dict(report.passed)
+    assert words["message 1 of 2"] == words["message 2 of 2"]
+    assert words["message 1 of 2"].startswith(f"Pay 1 ETH to {PAYEE_TEXT} on Ethereum.")
+
+
+@pytest.mark.parametrize(("needed", "warned"), [(2, True), (3, False)])
+def test_an_old_receipt_warns_if_its_tier_was_counted_too_low(needed: int, warned: bool) -> None:
+    asked, report = intent("Sign", sign=UNDERSTATED["amino"]).to_json(), Report()
+    checked = quorate_verify.Checked({}, asked, policy(**TIERS).to_json(), {}, {}, needed)
+    quorate_verify.check_signed(checked, report)
+    assert dict(report.passed)["message 1 of 1"].startswith("Pay 900,000 ATOM")
+    assert [note.startswith("OLD DECODING") for note in report.notes] == [True] * warned
+
+
+def test_without_its_second_file_it_says_what_it_does_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(quorate_verify, "load_reader", lambda: None)
+    document = receipt()
+    assert fault_of(document).what == "quorate_read.py"
+    del document["signatures"]
+    report, fault = check(document)
+    assert (fault, report.notes) == (
+        None,
+        ["NOT READ: what this signs. Copy quorate_read.py beside this program"],
+    )
+    # What the holders approved are payloads, and nothing else ties the messages to them.
+    payload = Payload("evm-typed", data(permit()), (0, 7))
+    document = receipt(completed(Batch("ecdsa", "", (), (payload,)), EXPECTED[0].extended()))
+    del document["signatures"]
+    assert fault_of(document).what == "quorate_read.py"
+
+
+def test_a_transaction_has_the_id_by_which_explorers_find_it() -> None:
+    """The example of EIP-155."""
+    numbers = [*map(rlp.integer, (9, 20 * 10**9, 21000)), b"5" * 20, rlp.integer(10**18), b""]
+    signed = Signed(
+        message=rlp.encode([*numbers, b"\1", b"", b""]),
+        path="m",
+        key=b"",
+        signature=bytes.fromhex(
+            "28ef61340bd939bc2195fe537567866003e1a15d3c71ff63e1590620aa636276"
+            "67cbe9d8997f761aecb703304b3800ccf555c9f3dc64214b297fb1966a3b6d83"
+        ),
+    )
+    assert ethereum_id(signed) == "33469b22e9f636356c4160a87eb19df52b7412e8eac32a4a55ffe88ea8350788"
+
+
+@pytest.mark.skipif(not VECTORS.exists(), reason="the vectors are not there")
+def test_the_ids_of_ethers_transactions() -> None:
+    forms, number = ("Legacy", "Eip155", "Berlin", "London", "Cancun"), 0
+    for case in json.loads(gzip.decompress(VECTORS.read_bytes()))[::100]:
+        for form in forms:
+            if case[f"unsigned{form}"]:
+                message, whole = (bytes.fromhex(case[each + form][2:]) for each in ("unsigned", "signed"))
+                r, s, v = (int(case[f"signature{form}"][name], 16) for name in "rsv")
+                odd = (v if form not in forms[:2] else v + 1) % 2 == 1
+                signed = Signed(message, "m", b"", r.to_bytes(32) + s.to_bytes(32), odd)
+                assert ethereum_id(signed) == hash_message("keccak256", whole).hex()
+                number += 1
+    assert number > 20

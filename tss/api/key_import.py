@@ -1,0 +1,25 @@
+"""Parser for the `import` field of a new request, in the format that `import bring` prints."""
+
+from dataclasses import dataclass
+from typing import Annotated
+
+from tss.builders.params import Brought
+from wire.fields import Fields, WireError
+from wire.intent import CURVES, ExpectedKey
+from wire.key_import_export import Importer
+from wire.record import several
+
+
+@dataclass(frozen=True)
+class KeyImportBody(Importer):
+    """The importing node, and the public keys of the private keys that it imports."""
+
+    keys: Annotated[tuple[ExpectedKey, ...], several(ExpectedKey, len(CURVES))]
+
+    def check(self, fields: Fields) -> None:
+        given = [key.curve for key in self.keys]
+        if not given or given != [name for name in CURVES if name in given]:
+            raise WireError(fields.path("keys"), f"must be of some of {', '.join(CURVES)}, in that order")
+
+    def imported_keys(self) -> Brought:
+        return Brought(Importer(self.node_id), self.keys)

@@ -1,0 +1,174 @@
+"""Version compatibility of signer nodes: which software version each protocol and feature requires.
+
+A node refuses an intent, policy, card or manifest that contains an unknown feature, even before it reads
+`min_software`. Every feature of these documents is therefore listed in `SINCE`, and `Asked` checks whether
+the voters' nodes support it.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from django.conf import settings
+
+from mpc.signing import (
+    EXPORT,
+    KEY_PROOF,
+    SIGN_BIP340,
+    SIGN_ECDSA,
+    SIGN_ECDSA_1,
+    SIGN_ED25519,
+    SIGN_ED25519_COBO,
+)
+from vaults.errors import ServiceError, wrong_state
+from vaults.models import Holder, HolderStatus, Node, Vault
+from wire.ceremony_context import IMPORT_PROTOCOL, KEYGEN_PROTOCOL, RESHARE_PROTOCOL
+from wire.intent import ERASE
+from wire.manifest import Manifest
+from wire.passkey_credential import RS256
+from wire.payloads import Reading
+from wire.required_approvals import DECODING_SINCE, Vote, tier_approvals, voters
+from wire.sign_batch import Batch
+from wire.software_version import version_of
+from wire.vault_policy import VaultPolicy
+
+_RS256, _PAYLOADS = "manifest.credentials.RS256", "intent.payloads"
+# This feature stands for a transaction whose spending tier requires a different number of approvals than
+# older nodes count.
+_DECODING = "policy.spending.decoding"
+_ERASE = f"policy.{ERASE}"
+
+# The first node version that supports each feature. A key is a protocol, or the path of a document field such
+# as `policy.limits`. The empty key stands for no particular feature.
+SINCE = {
+    "": "0.1.0",
+    KEYGEN_PROTOCOL: "0.1.0",
+    RESHARE_PROTOCOL: "0.1.0",
+    IMPORT_PROTOCOL: "0.1.0",
+    SIGN_ECDSA_1: "0.1.0",
+    SIGN_ECDSA: "0.2.0",
+    SIGN_BIP340: "0.1.0",
+    SIGN_ED25519: "0.1.0",
+    SIGN_ED25519_COBO: "0.2.0",
+    EXPORT: "0.1.0",
+    _RS256: "0.2.0",
+    _PAYLOADS: "0.2.0",
+    "policy.book": "0.2.0",
+    "policy.spending": "0.2.0",
+    _DECODING: DECODING_SINCE,
+    KEY_PROOF: "0.3.0",
+    _ERASE: "0.3.0",
+}
+
+# These texts tell holders what they can do instead of upgrading, or why they must upgrade.
+_WHY = {
+    _RS256: "; or take the passkey of the kind RS256 off its holder's card",
+    "policy.book": "; or leave `book` out of the vault's policy",
+    "policy.spending": "; or leave `spending` out of the vault's policy",
+    _DECODING: "; older nodes decode this transaction wrongly, and would demand too few approvals",
+    _ERASE: f"; or leave {ERASE} out of `creators` in the vault's policy",
+}
+_IN_POLICIES = {"policy.book": "book", "policy.spending": "spending"}
+
+
+def newer_in(
+    batch: Batch | None, manifests: Iterable[Manifest | None], policies: Iterable[VaultPolicy | None]
+) -> str:
+    """Return the newest feature in `SINCE` that nodes need to parse these documents, or "" for none."""
+    cards = (card for each in manifests if each for card in each.holders)
+    features = [_RS256 for card in cards for each in card.credentials if each.algorithm == RS256]
+    if batch is not None and batch.payloads:
+        features.append(_PAYLOADS)
+    for policy in filter(None, policies):
+        features += [member for member, name in _IN_POLICIES.items() if getattr(policy, name)]
+        features += [_ERASE] if ERASE in policy.creators else []
+    return max(features, key=lambda member: version_of(SINCE[member]), default="")
+
+
+def decoding_for(
+    policy: VaultPolicy, signed: Sequence[Reading], threshold: int, nodes: Iterable[Node]
+) -> str:
+    """Return the feature in `SINCE` that keeps nodes with older decoders out of a Sign request, or "".
+
+    Nodes that would demand too few approvals are always kept out. Nodes that would demand too many take part
+    as long as a holder runs such a node, and the request then collects their higher number
+    (`wire.required_approvals`).
+    """
+    current, legacy = tier_approvals(policy, signed)
+    # A tier has no effect if it requires no more approvals than every request needs.
+    current, legacy = (max(each, threshold, policy.required_approvals) for each in (current, legacy))
+    upgraded = all(version_of(each.software) >= version_of(DECODING_SINCE) for each in nodes)
+    return _DECODING if current > legacy or (current < legacy and upgraded) else ""
+
+
+def can_read(node: Node, card: Mapping[str, Any]) -> bool:
+    """Return whether the node's software can parse another node's holder card."""
+    uses_rs256 = any(credential["algorithm"] == RS256 for credential in card["card"]["credentials"])
+    return not uses_rs256 or version_of(node.software) >= version_of(SINCE[_RS256])
+
+
+def can_erase(node: Node) -> bool:
+    """Return whether the node's software knows the request type Erase."""
+    return version_of(node.software) >= version_of(SINCE[_ERASE])
+
+
+def check_all_know_erase(vault: Vault) -> None:
+    """Refuse a policy that names Erase while a node of any group in use could not read it.
+
+    Only the Main group votes on a policy, but every later request of every group carries it. Raises
+    ServiceError 2029.
+    """
+    holders = Holder.objects.filter(group__vault=vault, group__retired_at=None, status=HolderStatus.VALID)
+    old = {
+        f"{holder.name} ({holder.node.software or 'unknown'})"
+        for holder in holders.select_related("node")
+        if not can_erase(holder.node)
+    }
+    if old:
+        raise wrong_state(
+            f"software_too_old: a policy that allows {ERASE} needs {SINCE[_ERASE]} or newer on the nodes of"
+            f" all groups: {', '.join(sorted(old))}. Upgrade these nodes, replace them or delete their group"
+        )
+
+
+@dataclass(frozen=True)
+class Asked:
+    """The votes that a request needs, with the voters' nodes and display names by node id."""
+
+    votes: tuple[Vote, ...]
+    nodes: Mapping[str, Node]
+    names: Mapping[str, str]
+
+    def newest(self, values: Iterable[str], held: str = "") -> tuple[str, str]:
+        """Choose one of several equivalent protocols, and return it with the node version that it requires.
+
+        `values` lists the protocols, newest first. The chosen protocol excludes the fewest nodes as too old,
+        and the remaining nodes must be able to win every vote. `held` is a feature that the request uses in
+        any case. Raises ServiceError 2029, naming the outdated nodes, if no protocol is possible.
+        """
+        base_version = max(settings.QUORATE["MIN_SOFTWARE"], SINCE[held], key=version_of)
+        choices = [(value, max(base_version, SINCE[value], key=version_of)) for value in values]
+        possible = [(value, needed) for value, needed in choices if self._won_without(self._older(needed))]
+        if not possible:
+            raise self._too_old(choices[-1][1], _WHY.get(held, ""))
+        return min(possible, key=lambda choice: len(self._older(choice[1])))
+
+    def _older(self, version: str) -> set[str]:
+        """Return the ids of the voters whose nodes last reported a version older than `version`."""
+        return {
+            node_id
+            for node_id in voters(self.votes)
+            if version_of(self.nodes[node_id].software) < version_of(version)
+        }
+
+    def _won_without(self, node_ids: set[str]) -> bool:
+        return all(len(set(vote.node_ids) - node_ids) >= vote.needed for vote in self.votes)
+
+    def _too_old(self, version: str, why: str) -> ServiceError:
+        holders = sorted(
+            f"{self.names[node_id]} ({self.nodes[node_id].software or 'unknown'})"
+            for node_id in self._older(version)
+        )
+        return wrong_state(
+            f"software_too_old: it needs {version} or newer on the holders' nodes: {', '.join(holders)}{why}"
+        )

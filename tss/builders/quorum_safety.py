@@ -1,0 +1,109 @@
+"""Safety checks on a new roster: the operators needed to use the key, quorum overlap and approvers (R29)."""
+
+import uuid
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+from django.db.models import Count, F, Q, QuerySet
+
+from quorate.db import BoundQuery, CompiledQuery
+from tss.builders.params import Wish
+from tss.documents import manifest_of
+from tss.models import ShareSet
+from vaults.errors import invalid
+from vaults.models import Node, NodeKind, Vault
+from vaults.recovery_overlap import overlap
+from wire.manifest import Manifest
+from wire.share_set_statement import ERASED
+
+_SERVICE = "service"
+
+
+def _not_erased(vault: Any) -> "QuerySet[ShareSet, tuple[str, int]]":
+    """Select the manifest of each share set of the vault, and how many holders have erased it."""
+    erased = Count("ceremony__statements", filter=Q(ceremony__statements__state=ERASED))
+    sets = ShareSet.objects.filter(group__vault=vault).annotate(erased=erased)
+    # Most old sets are fully erased. Skipping them avoids loading years of manifests.
+    return sets.filter(erased__lt=F("ceremony__participants")).values_list("manifest", "erased")
+
+
+_OF_USE = CompiledQuery(_not_erased)
+
+
+def query(vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `operators_needed` runs, for `preload`."""
+    return _OF_USE.bind(vault=vault_id)
+
+
+def operators_needed(vault: Vault, manifest: Manifest, known: Mapping[str, Node]) -> int:
+    """Return the smallest number of operators that could use the key once the new share set exists.
+
+    The minimum is taken over all usable share sets. A set that was superseded, or whose group was deleted,
+    stays usable until n - t + 1 holders have erased their shares (R28). `known` has the nodes that the caller
+    has already loaded, by id.
+    """
+    rosters = [
+        roster
+        for text, erased in query(vault.pk)()
+        if (roster := manifest_of(text)).participants - erased >= roster.threshold
+    ]
+    rosters.append(manifest)
+    node_ids = {node_id for roster in rosters for node_id in roster.node_ids}
+    operators = {node.pk: _operator(node) for node in nodes_of(node_ids, known).values()}
+    return min(_fewest([operators[node_id] for node_id in r.node_ids], r.threshold) for r in rosters)
+
+
+def check_overlap(manifest: Manifest, wish: Wish) -> None:
+    """Raise ServiceError 2006 if the roster overlaps too much with the Main group, unless that is accepted.
+
+    The check made at the group's creation is repeated, because the holders or the Main group may have
+    changed.
+    """
+    main = wish.active_main()
+    if main is None or wish.accept_overlap:
+        return
+    if problem := overlap(manifest, manifest_of(main.manifest)):
+        raise invalid(
+            wish.names.target, f"{problem}. Choose other holders for it, or send accept_overlap: true"
+        )
+
+
+def check_can_decide(manifest: Manifest, wish: Wish) -> None:
+    """Raise ServiceError 2006 if the roster has fewer holders than the policy requires approvals.
+
+    Such a Main or Recovery group could never approve a request (R12).
+    """
+    if wish.vault_policy.required_approvals > manifest.participants:
+        raise invalid(
+            wish.names.target,
+            f"the vault's policy asks for {wish.vault_policy.required_approvals} approvals, and the group "
+            f"would have {manifest.participants} holders: nothing could be approved by it",
+        )
+
+
+def nodes_of(node_ids: Collection[str], known: Mapping[str, Node]) -> dict[str, Node]:
+    """Return the nodes with these ids, querying only those that are missing from `known`."""
+    cached = {node_id: known[node_id] for node_id in node_ids if node_id in known}
+    missing_ids = [node_id for node_id in node_ids if node_id not in known]
+    return cached | (Node.objects.in_bulk(missing_ids) if missing_ids else {})
+
+
+def _operator(node: Node) -> str:
+    """Return an id for the node's operator: its owner, or the node itself if it has no owner.
+
+    All service signers count as one operator (R1).
+    """
+    if node.kind == NodeKind.SERVICE:
+        return _SERVICE
+    return node.pk if node.owner_id is None else str(node.owner_id)
+
+
+def _fewest(operators: Sequence[str], threshold: int) -> int:
+    """Return the fewest operators that together hold `threshold` shares. Pass one operator per share."""
+    shares = 0
+    for number, (_, held) in enumerate(Counter(operators).most_common(), start=1):
+        shares += held
+        if shares >= threshold:
+            return number
+    raise ValueError("fewer shares than the threshold")

@@ -1,0 +1,99 @@
+"""Holders' signed statements that they have erased a share (R26, R28) or abandoned a new share."""
+
+from django.db import IntegrityError, transaction
+
+from mpc.dealing_messages import ROUND_ACTIVATED
+from tss import webhook_events
+from tss.ceremonies import supervisor
+from tss.documents import context_of, names_of
+from tss.errors import ItemRefused
+from tss.models import Ceremony, CeremonyState, Message, Participant, SetStatement, ShareSet
+from vaults.actors import Actor
+from vaults.models import Node
+from wire import share_set_statement
+from wire.canonical_json import Json
+from wire.envelope import ROUND_MESSAGE
+
+
+def accept(*, node: Node, value: Json) -> None:
+    """Verify and store a node's statement about its share of a set. Only the first of each kind is stored.
+
+    An `abandoned` statement ends a ceremony that waits for the node. The set can then never become final, so
+    another attempt is safe. Raises ItemRefused or WireError.
+    """
+    statement = share_set_statement.SetStatement.from_json(value)
+    if statement.node_id != node.tss_node_id:
+        raise ItemRefused("foreign_node", "the statement is another node's")
+    participant = (
+        Participant.objects.select_related("ceremony__request")
+        .filter(ceremony=statement.session_id.hex(), ceremony__changes_shares=True, node=node)
+        .first()
+    )
+    if participant is None:
+        raise ItemRefused("unknown_session", "no ceremony with this session id gives this node a share")
+    ceremony = participant.ceremony
+    context = context_of(ceremony)
+    if not statement.verify(context.verify_key(participant.index)):
+        raise ItemRefused("bad_signature", "the signature is not the holder's over this statement")
+    request = ceremony.request
+    claimed = (statement.vault_id, statement.group_id, statement.epoch)
+    if claimed != (str(request.vault_id), str(request.target_group_id), context.epoch):
+        raise ItemRefused("other_set", "vault, group and epoch are not the ceremony's")
+    if SetStatement.objects.filter(ceremony=ceremony, node=node, state=statement.state).exists():
+        return
+    if statement.state == share_set_statement.ERASED:
+        _check_erased(ceremony, context.epoch, participant.index in context.receiver_indices)
+    else:
+        _check_abandoned(ceremony, participant.index)
+    _keep(ceremony, node, statement)
+    if statement.state == share_set_statement.ABANDONED:
+        reason = f"{names_of(ceremony)[participant.index]} abandoned its new share"
+        supervisor.give_up(ceremony, actor=Actor.of_node(node), reason=reason, blamed=[participant.index])
+
+
+def _check_erased(ceremony: Ceremony, epoch: int, received: bool) -> None:
+    """Raise ItemRefused unless the node received a share and its set has been superseded."""
+    if not received:
+        raise ItemRefused("no_share", "this node dealt and received no share")
+    # R26: a share is erased only after a later set has replaced it.
+    sets = ShareSet.objects.filter(group=ceremony.request.target_group_id)
+    share_set = sets.filter(ceremony=ceremony).first()
+    if share_set is not None:
+        superseded = share_set.superseded_at is not None or sets.filter(epoch__gt=epoch).exists()
+    else:
+        # The share is left over from a failed attempt. Any certified set of the same or a later epoch
+        # supersedes it.
+        superseded = sets.filter(epoch__gte=epoch).exists() or _retired(ceremony)
+    if not superseded:
+        raise ItemRefused("not_superseded", "no later share set has taken the place of this one")
+
+
+def _retired(ceremony: Ceremony) -> bool:
+    return ceremony.request.target_group.retired_at is not None
+
+
+def _check_abandoned(ceremony: Ceremony, index: int) -> None:
+    """Raise ItemRefused if the participant has already signed that it activated the share."""
+    activated = Message.objects.filter(
+        ceremony=ceremony, type=ROUND_MESSAGE, round=ROUND_ACTIVATED, sender=index
+    )
+    if ceremony.state == CeremonyState.SUCCEEDED or activated.exists():
+        raise ItemRefused("activated", "this node has signed that it activated the set")
+
+
+def _keep(ceremony: Ceremony, node: Node, statement: share_set_statement.SetStatement) -> None:
+    try:
+        with transaction.atomic():
+            row = SetStatement.objects.create(
+                ceremony=ceremony, node=node, state=statement.state, signed=statement.to_json()
+            )
+            webhook_events.set_stated(row)
+            Actor.of_node(node).did(
+                f"share_set.{statement.state}",
+                f"ceremony:{ceremony.session_id}",
+                {"group": statement.group_id, "epoch": statement.epoch},
+                ceremony.request.organisation_id,
+            )
+    except IntegrityError:  # The same node submitted the statement concurrently.
+        if not SetStatement.objects.filter(ceremony=ceremony, node=node, state=statement.state).exists():
+            raise

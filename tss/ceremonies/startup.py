@@ -1,0 +1,319 @@
+"""The start of an approved request: it opens a ceremony, resumes a stalled one, or applies a governance
+change.
+
+A Sign starts in the process that receives its last approval. A worker starts all other types, because they
+lock the vault.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from itertools import chain
+from typing import Any
+
+from django.conf import settings
+from django.db import IntegrityError, transaction
+from django.db.models import Q
+
+from mpc.signing import EARLY
+from quorate.db import BoundQuery, CompiledQuery, preload
+from quorate.runtime import db_clock
+from tss import jobs, proofs
+from tss.approval_cache import approvals_of, voters_of, voters_queries
+from tss.ceremonies import attempts, rounds
+from tss.ceremonies.early_round import FirstRound, first_round
+from tss.documents import intent_of, session_context, signing_context
+from tss.errors import Stale
+from tss.models import (
+    Ceremony,
+    CeremonyState,
+    Participant,
+    RequestType,
+    State,
+    TssRequest,
+    Voter,
+)
+from tss.requests import expiry, governance_changes, preconditions
+from tss.requests.lifecycle import add, transition, with_fresh
+from tss.requests.preconditions import obstacle
+from tss.sync import notify_nodes, push_events, reported_epochs
+from vaults import services as vaults
+from vaults.actors import Actor
+from vaults.models import Vault
+from wire.canonical_json import CanonicalError
+from wire.ceremony_context import MAX_ATTEMPTS
+from wire.fields import WireError
+
+_DRIVER = Actor.system("driver")
+# An approved request waits this long between checks while another ceremony of its vault runs, or while the
+# database lacks a share set. The end of that ceremony triggers an earlier check.
+_WAIT_S = 5
+# This selects the request's own ceremonies, and any open ceremony that changes the vault's shares.
+_BESIDE = CompiledQuery(
+    lambda request, vault: Ceremony.objects.filter(
+        Q(request=request) | Q(vault=vault, state=CeremonyState.OPEN, changes_shares=True)
+    )
+)
+_NOW = CompiledQuery(
+    lambda vault: (
+        Vault.objects.filter(pk=vault).annotate(now=db_clock.in_query()).values_list("now", flat=True)
+    )
+)
+
+
+def start(request_id: str) -> datetime | None:
+    """Start an approved request and notify its nodes. Return the time of the next try if it must wait, else
+    None.
+    """
+    [(vault_id, type)] = TssRequest.objects.filter(pk=request_id).values_list("vault", "type")
+    # The lock orders a governance change either before these reads or after the start, never between them
+    # (P12).
+    lock = vaults.sharing_vault if type == RequestType.SIGN else vaults.holding_vault
+    return with_fresh(request_id, _start, locks=lock(vault_id))
+
+
+def begin(requests: Sequence[TssRequest]) -> None:
+    """Start Sign requests in the transaction that stores their last approvals.
+
+    The caller must hold shared locks on their vaults, and must have locked the request rows.
+    """
+    for request, conditions in zip(requests, _facts(requests), strict=True):
+        _go_on(request, conditions)
+
+
+def next_check(ceremony: Ceremony) -> datetime:
+    """Return when an open ceremony times out: at its round timeout or its deadline, whichever is earlier."""
+    timeout = timedelta(seconds=settings.QUORATE["ROUND_TIMEOUT_S"])
+    return min(ceremony.deadline, ceremony.progress_at + timeout)
+
+
+def wait_again(ceremony: Ceremony, now: datetime) -> datetime:
+    """Restart an open ceremony's round timeout and deadline from `now`, and return the time of its next
+    check.
+    """
+    ceremony.progress_at, ceremony.deadline = now, _deadline(now)
+    still_open = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.OPEN)
+    still_open.update(progress_at=now, deadline=ceremony.deadline)
+    return next_check(ceremony)
+
+
+def _start(request: TssRequest) -> datetime | None:
+    return _go_on(request, _facts([request])[0]) if request.state == State.APPROVED else None
+
+
+@dataclass(frozen=True)
+class _Facts:
+    """The state that decides how an approved request starts.
+
+    `now` is the database's time, and `earlier` has the request's previous ceremonies. `busy` is true if the
+    request must wait. `problem` is the reason why it can no longer succeed, or "". `documents` are sent to
+    the participants.
+    """
+
+    now: datetime
+    voters: Mapping[str, Voter]
+    earlier: Sequence[Ceremony]
+    busy: bool
+    problem: str
+    documents: Mapping[str, Any]
+
+    @property
+    def stalled(self) -> Ceremony | None:
+        return next((each for each in self.earlier if each.state == CeremonyState.STALLED), None)
+
+
+def _facts(requests: Sequence[TssRequest]) -> list[_Facts]:
+    """Load the start conditions of all requests in one batch of queries, before anything is changed."""
+    with preload(*queries(requests)):
+        return [_facts_of(request) for request in requests]
+
+
+def queries(requests: Sequence[TssRequest]) -> list[BoundQuery]:
+    """Return the queries that starting these requests will run, or none if an intent is damaged."""
+    try:
+        return list(chain.from_iterable(map(_queries, requests)))
+    except (CanonicalError, WireError):
+        return []
+
+
+def _queries(request: TssRequest) -> list[BoundQuery]:
+    intent = intent_of(request.intent)
+    return [
+        _BESIDE.bind(request=request.pk, vault=request.vault_id),
+        _NOW.bind(vault=request.vault_id),
+        *voters_queries(request),
+        reported_epochs.query(request.vault_id),
+        proofs.query(request, proofs.proved_with(request)),
+        *preconditions.queries(request, intent),
+    ]
+
+
+def _facts_of(request: TssRequest) -> _Facts:
+    intent = intent_of(request.intent)
+    ceremonies = _BESIDE(request=request.pk, vault=request.vault_id)
+    [now] = _NOW(vault=request.vault_id)
+    earlier = [ceremony for ceremony in ceremonies if ceremony.request_id == request.pk]
+    stalled = any(other.state == CeremonyState.STALLED for other in earlier)
+    # R24: signing continues with the active set. A governance change or an Erase waits, like a change of
+    # shares.
+    waits = intent.makes_shares or not intent.runs_ceremony or intent.type == RequestType.ERASE
+    busy = waits and any(other.state == CeremonyState.OPEN for other in ceremonies)
+    problem = "" if stalled else obstacle(request)
+    documents = (
+        {} if problem or not intent.runs_ceremony else proofs.documents(request, proofs.proved_with(request))
+    )
+    return _Facts(
+        now,
+        voters_of(request),
+        earlier,
+        busy=busy or bool(reported_epochs.problem(request.vault_id)),
+        problem=problem,
+        documents=documents,
+    )
+
+
+def _go_on(request: TssRequest, conditions: _Facts) -> datetime | None:
+    """Start, expire or end the request as its conditions require. Return a retry time if it must wait."""
+    stalled = conditions.stalled
+    if stalled is None:
+        if expiry.expired(request):
+            return None
+        if conditions.problem:
+            _unsatisfiable(request, conditions.problem)
+            return None
+    if conditions.busy:
+        return conditions.now + timedelta(seconds=_WAIT_S)
+    if stalled is not None:
+        _reopen(request, stalled, conditions.now)
+    elif intent_of(request.intent).runs_ceremony:
+        _attempt(request, conditions)
+    else:
+        _decree(request)
+    return None
+
+
+def _attempt(request: TssRequest, conditions: _Facts) -> None:
+    """Choose the dealers and open the request's next ceremony, or mark the request Unsatisfiable."""
+    early = None if conditions.earlier else first_round(request)
+    dealers = (
+        early.signers if early else attempts.dealers_for(request, attempts.blamed_in(conditions.earlier))
+    )
+    # R20: the attempt number only increases, even if the ceremony that was to be resumed has been abandoned.
+    last = max((ceremony.attempt for ceremony in conditions.earlier), default=0)
+    if dealers is None:
+        _unsatisfiable(request, "too few source holders that approved are left to deal")
+    elif last >= MAX_ATTEMPTS:
+        _unsatisfiable(request, f"it has had its {MAX_ATTEMPTS} attempts")
+    else:
+        if last >= request.attempt:
+            request.attempt = last + 1
+            TssRequest.objects.filter(pk=request.pk).update(attempt=request.attempt)
+        _open(request, dealers, conditions, early)
+
+
+def _open(
+    request: TssRequest,
+    dealers: tuple[str, ...],
+    conditions: _Facts,
+    early: FirstRound | None,
+) -> None:
+    """Create the ceremony and its participants, move the request to Running, and notify the nodes."""
+    makes_shares = intent_of(request.intent).makes_shares
+    context_for = session_context if makes_shares else signing_context
+    context = context_for(request, EARLY if early else request.attempt, dealers)
+    now = conditions.now
+    ceremony = Ceremony(
+        session_id=context.session_id().hex(),
+        request=request,
+        vault_id=request.vault_id,
+        attempt=request.attempt,
+        early=early is not None,
+        protocol=context.protocol,
+        changes_shares=makes_shares,
+        dealers=list(dealers),
+        participants=len(context.participants),
+        rounds=len(rounds.DELIVERIES[context.protocol]),
+        round=1 if early else 0,
+        started_at=now,
+        progress_at=now,
+        deadline=_deadline(now),
+    )
+    members = {each.node_id: each.index for each in context.participants}
+    participants = [
+        Participant(
+            ceremony_id=ceremony.pk,
+            node_id=node_id,
+            index=index,
+            name=conditions.voters[node_id].name,
+        )
+        for node_id, index in members.items()
+    ]
+    first_envelopes = early.envelopes if early else ()
+
+    def write_rows() -> None:
+        if makes_shares:
+            try:
+                ceremony.save(force_insert=True)
+                Participant.objects.bulk_create(participants)
+            except IntegrityError:  # R24: another ceremony of this key opened first.
+                raise Stale from None
+        else:
+            for each in (ceremony, *participants, *(rounds.row(ceremony, each) for each in first_envelopes)):
+                add(each)
+        if intent_of(request.intent).export is not None:
+            vaults.mark_exported(request.vault)
+        notify_nodes.wake(members, push_events.begun(ceremony, conditions.documents, members))
+        for approval in approvals_of(request):
+            approval.early = ""  # This clears the approvals that this transaction has not written yet.
+        if first_envelopes:
+            notify_nodes.wake(members, push_events.messages(ceremony.session_id, 0, first_envelopes, members))
+
+    transition(request=request, to=State.RUNNING, actor=_DRIVER, rows=write_rows)
+
+
+def _reopen(request: TssRequest, ceremony: Ceremony, now: datetime) -> None:
+    """Resume a stalled ceremony. Shares that all have prepared are completed and never replaced (R26)."""
+
+    def rows() -> None:
+        stalled = Ceremony.objects.filter(pk=ceremony.pk, state=CeremonyState.STALLED)
+        try:
+            with transaction.atomic():
+                reopened = stalled.update(
+                    state=CeremonyState.OPEN,
+                    reason="",
+                    blamed_node_ids=[],
+                    proven=False,
+                    progress_at=now,
+                    deadline=_deadline(now),
+                    finished_at=None,
+                    look_at=now,
+                    looks=0,
+                )
+        except IntegrityError:  # R24: another ceremony of this key is open.
+            raise Stale from None
+        if reopened != 1:
+            raise Stale
+        jobs.ring(jobs.JobKind.DRIVE_CEREMONY, ceremony.session_id)
+
+    notify_nodes.wake_holders(request)
+    transition(request=request, to=State.RUNNING, actor=_DRIVER, reason="goes on where it stopped", rows=rows)
+
+
+def _decree(request: TssRequest) -> None:
+    def rows() -> None:
+        governance_changes.apply(request)
+        expiry.recheck(request.vault)
+
+    notify_nodes.wake_holders(request)
+    transition(request=request, to=State.RUNNING, actor=_DRIVER)
+    transition(request=request, to=State.SUCCEEDED, actor=_DRIVER, rows=rows)
+
+
+def _unsatisfiable(request: TssRequest, problem: str) -> None:
+    notify_nodes.wake_holders(request)
+    transition(request=request, to=State.UNSATISFIABLE, actor=_DRIVER, reason=problem)
+
+
+def _deadline(now: datetime) -> datetime:
+    # R15: the deadline is fixed, however much progress the ceremony makes.
+    return now + timedelta(seconds=settings.QUORATE["CEREMONY_DEADLINE_S"])

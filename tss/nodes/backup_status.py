@@ -1,0 +1,187 @@
+"""Backup status of shares, from the nodes' own reports of their backups and restore tests.
+
+A report is signed only as part of the node's sync request. The dashboard and the metrics use it, but no
+security decision does.
+"""
+
+import uuid
+from collections import Counter, defaultdict
+from collections.abc import Collection
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import lru_cache
+from itertools import chain
+from typing import Any
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Count, F, Max, OuterRef, Q, QuerySet, Subquery
+from django.utils import timezone
+
+from quorate.audit import throttle
+from tss.models import ShareBackup, ShareSet
+from tss.representation import milliseconds
+from tss.responses import GroupBackups, HolderBackup, VaultBackups
+from vaults.actors import Actor
+from vaults.models import Group, Holder, Node, Vault
+from vaults.selectors import groups_in_use
+from wire.fields import Fields
+from wire.manifest import MAX_PARTICIPANTS, Manifest
+from wire.node_api_limits import MAX_BACKED_UP
+from wire.node_request_signature import MAX_SKEW_MS
+
+
+@dataclass(frozen=True)
+class Act:
+    """A backup or a restore test. `sets` has the hex certificate hashes of the share sets that it covered."""
+
+    time: datetime
+    sets: tuple[str, ...]
+
+
+@dataclass(frozen=True)
+class Report:
+    """A node's report of its latest `backup` and its latest restore test (`drill`)."""
+
+    backup: Act | None
+    drill: Act | None
+
+    @classmethod
+    def take(cls, fields: Fields) -> "Report":
+        """Parse the `backups` field of a sync request. Raises WireError."""
+        inner = Fields(fields.take("backups"), fields.path("backups"))
+        report = cls(_act(inner, "backup"), _act(inner, "drill"))
+        inner.end()
+        return report
+
+
+def keep(*, node: Node, report: Report) -> None:
+    """Store the backups and restore tests in the report that are new, and write audit events for them."""
+    if not (report.backup or report.drill) or not throttle.due((node.pk, "backups", report)):
+        return
+    with transaction.atomic():
+        for event, column in ((report.backup, "made_at"), (report.drill, "drilled_at")):
+            if event is not None and (sets := _news(node, event, column)):
+                for share_set in sets:
+                    # A successful restore test implies that a backup exists.
+                    first = {"made_at": event.time, column: event.time}
+                    ShareBackup.objects.update_or_create(
+                        share_set=share_set, node=node, defaults={column: event.time}, create_defaults=first
+                    )
+                Actor.of_node(node).did(
+                    "node.backed_up" if event is report.backup else "node.drilled",
+                    f"node:{node.pk}",
+                    {"sets": [each.certificate_hash for each in sets]},
+                    node.organisation_id,
+                )
+
+
+def _news(node: Node, event: Act, column: str) -> list[ShareSet]:
+    """Return the node's share sets for which the event is newer than the time stored in `column`."""
+    if event.time > timezone.now() + timedelta(milliseconds=MAX_SKEW_MS):
+        return []  # A fast clock must not make a backup look fresh for years.
+    known = ShareBackup.objects.filter(node=node, **{f"{column}__gte": event.time}).values("share_set")
+    held = ShareSet.objects.filter(certificate_hash__in=event.sets, group__holders__node=node)
+    return list(held.exclude(pk__in=known).distinct().order_by("pk"))
+
+
+def _act(fields: Fields, name: str) -> Act | None:
+    value = fields.take(name)
+    if value is None:
+        return None
+    inner = Fields(value, fields.path(name))
+    time = datetime.fromtimestamp(inner.integer("time", high=2**42) / 1000, UTC)
+    hashes = tuple(each.hex() for each in inner.hexes("sets", 32, max_length=MAX_BACKED_UP))
+    inner.end()
+    return Act(time, hashes)
+
+
+def recoverable() -> QuerySet[Group]:
+    """Select the groups in use that have at least a threshold of their active shares in backups."""
+    saved = Count("share_sets__backups", filter=Q(share_sets__active=True))
+    return groups_in_use().annotate(saved=saved).filter(saved__gte=F("threshold"))
+
+
+def holders() -> QuerySet[Any]:
+    """Select the holders of groups in use, annotated with `backed_up_at` and `drilled_at`.
+
+    These are the times of the active share's backup and of the node's last restore test, or None if there was
+    none.
+    """
+    of_share = ShareBackup.objects.filter(
+        node=OuterRef("node"), share_set__group=OuterRef("group"), share_set__active=True
+    )
+    of_node = ShareBackup.objects.filter(node=OuterRef("node"), drilled_at__isnull=False)
+    return Holder.objects.filter(group__in=groups_in_use()).annotate(
+        backed_up_at=Subquery(of_share.values("made_at")[:1]),
+        drilled_at=Subquery(of_node.order_by("-drilled_at").values("drilled_at")[:1]),
+    )
+
+
+def newest(node_ids: Collection[str]) -> dict[str, datetime]:
+    """Return the time of each node's latest reported backup, by node id, omitting nodes without one."""
+    rows = ShareBackup.objects.filter(node__in=node_ids).order_by("node")
+    return dict(rows.values_list("node").annotate(Max("made_at")))
+
+
+def proved_at(vault: Vault) -> datetime | None:
+    """Return the latest time since which a threshold of one share set's holders have passed a restore test.
+
+    Returns None if no set qualifies. A set of any epoch counts, because a Refresh does not change the key.
+    """
+    drilled = ShareBackup.objects.filter(share_set__group__vault=vault, drilled_at__isnull=False)
+    rows = drilled.order_by("-drilled_at", "pk").values_list("share_set__certificate_hash", "drilled_at")
+    tested: Counter[str] = Counter()
+    # A vault may have thousands of old sets. They are read only if the newest rows are not sufficient.
+    for certificate_hash, time in chain[tuple[str, datetime | None]](
+        rows[:MAX_PARTICIPANTS], rows[MAX_PARTICIPANTS:]
+    ):
+        tested[certificate_hash] += 1
+        # The threshold is at least two, so it need not be loaded for a single holder.
+        if tested[certificate_hash] > 1 and tested[certificate_hash] == _threshold(certificate_hash):
+            return time
+    return None
+
+
+@lru_cache(maxsize=4096)
+def _threshold(certificate_hash: str) -> int:
+    """Return the threshold of a share set. It never changes, so the result is cached."""
+    manifest = ShareSet.objects.values_list("manifest", flat=True).get(certificate_hash=certificate_hash)
+    return Manifest.parse(manifest.encode()).threshold
+
+
+def overdue(drilled_at: datetime | None) -> bool:
+    """Return whether a node's last restore test is missing or too old to trust its backup (D06)."""
+    return drilled_at is None or drilled_at < drill_limit()
+
+
+def drill_limit() -> datetime:
+    """Return the time before which a restore test counts as overdue."""
+    return timezone.now() - timedelta(seconds=settings.QUORATE["DRILL_OVERDUE_S"])
+
+
+def overview(vault: Vault) -> VaultBackups:
+    """Return the API response that shows which shares of each group of the vault are in a backup."""
+    members: defaultdict[uuid.UUID, list[HolderBackup]] = defaultdict(list)
+    for holder in holders().filter(group__vault=vault).order_by("index"):
+        members[holder.group_id].append(
+            {
+                "tss_node_id": holder.node_id,
+                "name": holder.name,
+                "backup_timestamp": milliseconds(holder.backed_up_at) if holder.backed_up_at else None,
+                "drill_timestamp": milliseconds(holder.drilled_at) if holder.drilled_at else None,
+                "drill_overdue": overdue(holder.drilled_at),
+            }
+        )
+    recoverable_ids = set(recoverable().filter(vault=vault).values_list("pk", flat=True))
+    groups: list[GroupBackups] = [
+        {
+            "key_share_holder_group_id": str(group.pk),
+            "epoch": group.epoch,
+            "threshold": group.threshold,
+            "recoverable": group.pk in recoverable_ids,
+            "key_share_holders": members[group.pk],
+        }
+        for group in groups_in_use().filter(vault=vault).order_by("created_at", "pk")
+    ]
+    return {"recoverable": bool(recoverable_ids), "groups": groups}

@@ -1,0 +1,472 @@
+"""Handlers of the node API, which authenticate a node's request, store its items and build the response.
+
+They are synchronous and run in a worker thread.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import timedelta
+
+from django.conf import settings
+from django.db.models import Q
+from django.utils import timezone
+
+from quorate.audit import log_context, throttle
+from quorate.audit import services as audit
+from quorate.db import CompiledQuery
+from quorate.runtime import db_clock
+from tss import services
+from tss.builders.node_versions import can_read
+from tss.ceremonies import evidence, mailbox, share_statements
+from tss.ceremonies.early_round import MAX_EARLY
+from tss.errors import REFUSALS, ItemRefused
+from tss.nodes import audit_witness, backup_status, cards, sync_response
+from tss.proofs import from_base64, to_base64
+from tss.representation import milliseconds
+from tss.selectors import first_set
+from tss.sync import reported_epochs
+from tss.voting import node_decisions
+from vaults import selectors
+from vaults import services as vaults
+from vaults.actors import Actor
+from vaults.errors import ErrorCode, ServiceError, invalid
+from vaults.models import Node
+from wire.canonical_json import CanonicalError, Json, parse_json
+from wire.envelope import MAX_ENVELOPE, EnvelopeError
+from wire.fields import Fields, WireError
+from wire.freeze import Freeze
+from wire.holder_card import HolderCard
+from wire.node_api_limits import MAX_ITEMS, MAX_WAIT_MS
+from wire.node_request_signature import MAX_PEERS, verify_request
+
+# Denials of these items are audited here. Denials of other items are audited with their request or ceremony.
+_OTHER_ITEMS = ("statements", "audit.words")
+_DENIALS = ("bad_signature", "foreign_node", "foreign_key")
+_PRESENCE = timedelta(seconds=5)
+_Errors = list[dict[str, str]]
+# `_Items` has the items of a node's request by kind, and `_Said` pairs them with the submitting node.
+_Items = Mapping[str, Sequence[Json]]
+_Said = tuple[Node, _Items]
+_ENROLLED = CompiledQuery(lambda node: Node.objects.select_related("organisation").filter(pk=node))
+# This caches authenticated nodes by id. A node id is bound to its keys (R4), so the cached key stays valid.
+_CALLERS: dict[str, Node] = {}
+
+
+@dataclass(frozen=True)
+class Call:
+    """A node's HTTP request before authentication. `time` is in Unix milliseconds; `signature` covers the
+    body.
+    """
+
+    node_id: str
+    path: str
+    time: int
+    signature: bytes
+    body: bytes = field(repr=False)
+
+
+@dataclass
+class SyncCall:
+    """The result of a sync request after its items are stored, with the updates found for the node so far."""
+
+    node: Node
+    ask: sync_response.Ask
+    wait_ms: int
+    errors: list[dict[str, str]]
+    audit: dict[str, Json] | None
+    news: sync_response.News
+
+
+def enrol(request: Call) -> dict[str, Json]:
+    """Enrol a node. Raises ServiceError 2006 for a bad card, 2023 for a bad signature, or 2025 for a bad
+    code.
+    """
+    try:
+        fields = Fields(parse_body(request), "body")
+        code = fields.text("code", max_length=128)
+        holder_card = fields.take("holder_card")
+        card = HolderCard.from_json(holder_card, "body.holder_card")
+        software = fields.text("software", max_length=32)
+        fields.end()
+    except WireError as error:
+        raise _malformed(error) from None
+    # Proof of possession: the request must be signed by the key on the submitted card (R4).
+    if card.node_id != request.node_id:
+        raise _bad_signature()
+    _check_signature(request, card.signing_key)
+    try:
+        node = vaults.enrol_node(code=code, holder_card=holder_card, software=software)
+    except ServiceError as error:
+        # Anybody can generate a key and try codes, so all these audit events share one throttle.
+        if error.code is ErrorCode.FORBIDDEN and throttle.due("enrolment"):
+            audit.record(
+                actor=f"node:{card.node_id}",
+                act="node.enrolment_denied",
+                subject=f"node:{card.node_id}",
+                detail={"reason": error.message},
+            )
+        raise
+    return {
+        "organisation_id": str(node.organisation_id) if node.organisation_id else None,
+        "name": node.name,
+    }
+
+
+def authenticate(request: Call) -> Node:
+    """Verify the request's signature and return the enrolled node. Raises ServiceError 2023 or 2024."""
+    node = _enrolled(request.node_id)
+    try:
+        _check_signature(request, bytes.fromhex(node.signing_key))
+    except ServiceError as error:
+        _denied(node, "call", error.message)
+        raise
+    _CALLERS[request.node_id] = node
+    return node
+
+
+def _enrolled(node_id: str) -> Node:
+    """Load the enrolled node with this id. Raises ServiceError 2024 if there is none."""
+    node = next(iter(_ENROLLED(node=node_id)), None)
+    if node is None:
+        raise ServiceError(ErrorCode.KEY_UNKNOWN, "this node is not enrolled")
+    return node
+
+
+def freeze(request: Call) -> dict[str, Json]:
+    """Freeze a vault for the node's holder. Raises ServiceError like `sync` and `tss.services.freeze`."""
+    node = authenticate(request)
+    try:
+        fields = Fields(parse_body(request), "body")
+        statement = Freeze.from_json(fields.take("freeze"), "body.freeze")
+        fields.end()
+    except WireError as error:
+        raise _malformed(error) from None
+    services.freeze(actor=Actor.of_node(node), node=node, word=statement)
+    return {}
+
+
+def anchor(request: Call) -> dict[str, Json]:
+    """Return the intent and certificate of a vault's first key, from which a node verifies all the rest (R6).
+
+    Raises ServiceError like `sync`, or 2028 if the vault has no key or belongs to another organisation.
+    """
+    node = authenticate(request)
+    try:
+        fields = Fields(parse_body(request), "body")
+        vault_id = fields.identifier("vault_id")
+        fields.end()
+    except WireError as error:
+        raise _malformed(error) from None
+    share_set = first_set(node, vault_id)
+    if share_set is None:
+        raise ServiceError(ErrorCode.NOT_FOUND, "there is no such vault with a key")
+    return {
+        "intent": share_set.ceremony.request.intent,
+        "certificate": to_base64(bytes(share_set.certificate)),
+    }
+
+
+def peers(request: Call) -> dict[str, Json]:
+    """Return the cards of the node's possible peers, so that its operator can compare fingerprints (R5).
+
+    Raises ServiceError like `sync`.
+    """
+    node = authenticate(request)
+    try:
+        Fields(parse_body(request), "body").end()
+    except WireError as error:
+        raise _malformed(error) from None
+    rows = [row for row in selectors.peers(node=node)[:MAX_PEERS] if can_read(node, row.holder_card)]
+    return {"peers": [{"name": row.name, "holder_card": row.holder_card} for row in rows]}
+
+
+def sync(request: Call) -> SyncCall:
+    """Store the items that the node submits, each independently, and read the updates for the node.
+
+    Raises ServiceError 2024 for an unknown node, 2023 for a bad signature, or 2006 for a malformed request.
+    """
+    node = authenticate(request)
+    try:
+        fields = Fields(parse_body(request), "body")
+        software = fields.text("software", max_length=32)
+        wait_ms = fields.integer("wait_ms", high=MAX_WAIT_MS)
+        cursor = sync_response.Ask.take(fields)
+        audit_cursor = audit_witness.Watch.take(fields)
+        report = backup_status.Report.take(fields)
+        items = {name: fields.list(name, max_length=limit) for name, limit in MAX_ITEMS.items()}
+        fields.end()
+    except WireError as error:
+        raise _malformed(error) from None
+    with log_context.about(node_id=node.tss_node_id):
+        backup_status.keep(node=node, report=report)
+        return _exchange(node, cursor, audit_cursor, software, wait_ms, items)
+
+
+def listen(request: Call) -> None:
+    """Authenticate and validate a request to open the event stream. Raises ServiceError like `sync`."""
+    authenticate(request)
+    try:
+        Fields(parse_body(request), "body").end()
+    except WireError as error:
+        raise _malformed(error) from None
+
+
+def hand_in(requests: Sequence[Call]) -> list[dict[str, Json] | Exception]:
+    """Store the decisions and messages of several concurrent node requests as one batch.
+
+    No updates are read, because these nodes receive them through their event streams. Returns for each
+    request its response body, or a ServiceError like those of `sync`.
+    """
+    responses: dict[int, dict[str, Json] | Exception] = {}
+    submissions: dict[int, _Said] = {}
+    for index, request in enumerate(requests):
+        try:
+            submissions[index] = _known(request) or authenticate(request), _items_of(request)
+        except ServiceError as error:
+            responses[index] = error
+    decision_errors, message_errors = (
+        _decisions(list(submissions.values())),
+        _messages(list(submissions.values())),
+    )
+    for (index, (node, items)), first, second in zip(
+        submissions.items(), decision_errors, message_errors, strict=True
+    ):
+        errors = first + second
+        try:
+            # An accepted item proves that the node is still enrolled. Without one, the cached node may have
+            # disappeared in a database restore.
+            if len(errors) == len(items["decisions"]) + len(items["messages"]):
+                _enrolled(node.pk)
+            responses[index] = {"errors": list[Json](errors)}
+        except ServiceError as error:
+            responses[index] = error
+    return [responses[index] for index in range(len(requests))]
+
+
+def _known(request: Call) -> Node | None:
+    """Return the node if it is cached and has signed the request, else None."""
+    with suppress(ServiceError):  # `authenticate` reports the error after it has loaded the node.
+        if node := _CALLERS.get(request.node_id):
+            _check_signature(request, bytes.fromhex(node.signing_key))
+            return node
+    return None
+
+
+def _items_of(request: Call) -> _Items:
+    """Parse the decisions, messages and early messages of an `items` request. Raises ServiceError 2006."""
+    try:
+        fields = Fields(parse_body(request), "body")
+        items = {name: fields.list(name, max_length=MAX_ITEMS[name]) for name in ("decisions", "messages")}
+        items["early"] = _early(fields, len(items["decisions"]))
+        fields.end()
+    except WireError as error:
+        raise _malformed(error) from None
+    return items
+
+
+def _early(fields: Fields, decisions: int) -> list[str]:
+    """Return each decision's early messages in the format of `Approval.early`, or "" if they cannot be
+    stored.
+
+    Raises WireError.
+    """
+    if not fields.has("early"):
+        return [""] * decisions
+    lists = fields.list("early", max_length=decisions)
+    if len(lists) != decisions:
+        raise WireError(fields.path("early"), "must have a list for each decision")
+    for position, entry in enumerate(lists):
+        if not isinstance(entry, list) or not all(isinstance(text, str) for text in entry):
+            raise WireError(f"{fields.path('early')}[{position}]", "must be a list of texts")
+    texts = [" ".join(entry) for entry in lists]
+    return [
+        text if len(text) <= MAX_EARLY and text.isascii() and text.isprintable() else "" for text in texts
+    ]
+
+
+def _exchange(
+    node: Node,
+    cursor: sync_response.Ask,
+    audit_cursor: audit_witness.Watch,
+    software: str,
+    wait_ms: int,
+    items: dict[str, Sequence[Json]],
+) -> SyncCall:
+    """Store the items of a sync request, check the node's reported epochs, and read its updates."""
+    seen(node, software)
+    errors = _stored(node, items)
+    errors += _each(
+        "audit.words", audit_cursor.words, lambda item: audit_witness.accept(node=node, value=item)
+    )
+    _note_denials(node, errors)
+    # Unchanged epochs are still compared occasionally, because the database may have been restored from a
+    # dump.
+    if throttle.due((node.pk, "epochs"), frozenset(cursor.epochs.items())):
+        reported_epochs.compare(node, cursor.epochs)
+    return SyncCall(
+        node,
+        cursor,
+        wait_ms,
+        errors,
+        audit_witness.next_for(node, audit_cursor),
+        sync_response.read(node, cursor),
+    )
+
+
+def _stored(node: Node, items: Mapping[str, Sequence[Json]]) -> list[dict[str, str]]:
+    """Process all items of a sync request, and return the errors of those that were refused."""
+    first_handlers: dict[str, Callable[[Json], None]] = {
+        "refusals": lambda item: node_decisions.refuse(node=node, value=item),
+        # Evidence is processed before the messages, which could end the ceremony that the evidence is about.
+        "evidence": lambda item: evidence.accept(node=node, value=item),
+    }
+    [errors] = _decisions([(node, items)])
+    errors += [error for name, accept in first_handlers.items() for error in _each(name, items[name], accept)]
+    errors += _messages([(node, items)])[0]
+    last_handlers: dict[str, Callable[[Json], None]] = {
+        "statements": lambda item: share_statements.accept(node=node, value=item),
+        "cards": lambda item: cards.publish(node=node, value=item),
+    }
+    return errors + [
+        error for name, accept in last_handlers.items() for error in _each(name, items[name], accept)
+    ]
+
+
+def _note_denials(node: Node, errors: Sequence[dict[str, str]]) -> None:
+    for error in errors:
+        if error["item"].startswith(_OTHER_ITEMS) and error["code"] in _DENIALS:
+            _denied(node, error["item"].partition("[")[0], error["message"])
+
+
+def _each(name: str, items: Sequence[Json], accept: Callable[[Json], None]) -> list[dict[str, str]]:
+    """Call `accept` for each item, and return the errors. A refused item does not stop the others."""
+    errors = []
+    for position, item in enumerate(items):
+        try:
+            accept(item)
+        except REFUSALS as error:
+            errors.append(_wrong(name, position, error))
+    return errors
+
+
+def _decisions(submissions: Sequence[_Said]) -> list[_Errors]:
+    """Process the decisions of several nodes as one batch, and return the errors of each node."""
+    values = [(index, value) for index, (_, items) in enumerate(submissions) for value in items["decisions"]]
+    early = [text for _, items in submissions for text in items.get("early", [""] * len(items["decisions"]))]
+    failures = node_decisions.take([(submissions[index][0], value) for index, value in values], early)
+    return _by_node("decisions", [index for index, _ in values], failures, len(submissions))
+
+
+def _messages(submissions: Sequence[_Said]) -> list[_Errors]:
+    """Process the ceremony messages of several nodes as one batch, and return the errors of each node."""
+    node_indices, envelopes = list[int](), dict[int, bytes]()
+    failures: dict[int, Exception] = {}
+    for index, (_, items) in enumerate(submissions):
+        for item in items["messages"]:
+            try:
+                envelopes[len(node_indices)] = _envelope(item)
+            except ItemRefused as error:
+                failures[len(node_indices)] = error
+            node_indices.append(index)
+    numbers = list(envelopes)
+    refused = mailbox.take(
+        [(submissions[node_indices[number]][0], data) for number, data in envelopes.items()]
+    )
+    failures |= {numbers[position]: error for position, error in refused.items()}
+    return _by_node("messages", node_indices, failures, len(submissions))
+
+
+def _by_node(
+    name: str, node_indices: Sequence[int], failures: Mapping[int, Exception], nodes: int
+) -> list[_Errors]:
+    """Split the errors of a batch into one list for each node.
+
+    `node_indices` has the index of the submitting node for each item. `failures` has the errors by item
+    number.
+    """
+    errors: list[_Errors] = [[] for _ in range(nodes)]
+    positions = [0] * nodes
+    for number, index in enumerate(node_indices):
+        if number in failures:
+            errors[index].append(_wrong(name, positions[index], failures[number]))
+        positions[index] += 1
+    return errors
+
+
+def _wrong(name: str, position: int, error: Exception) -> dict[str, str]:
+    match error:
+        case ItemRefused() | EnvelopeError():
+            code, message = error.code, str(error)
+        case ServiceError():
+            code, message = error.code.name.lower(), error.message
+        case _:
+            code, message = "malformed", str(error)
+    return {"item": f"{name}[{position}]", "code": code, "message": message}
+
+
+def _envelope(item: Json) -> bytes:
+    # The size is checked before anything is decoded.
+    if not isinstance(item, str) or len(item) > 4 * MAX_ENVELOPE // 3 + 4:
+        raise ItemRefused("too_large", f"an envelope is base64 of at most {MAX_ENVELOPE} bytes")
+    return from_base64(item)
+
+
+def parse_body(request: Call) -> Json:
+    """Parse the request's JSON body. Raises ServiceError 2006."""
+    try:
+        return parse_json(request.body, max_bytes=settings.MAX_BODY_BYTES)
+    except CanonicalError as error:
+        raise invalid(error.field or "body", error.message) from None
+
+
+def _check_signature(request: Call, verify_key: bytes) -> None:
+    valid = verify_request(
+        verify_key,
+        node_id=request.node_id,
+        method="POST",
+        path=request.path,
+        time=request.time,
+        body=request.body,
+        signature=request.signature,
+        now=milliseconds(timezone.now()),
+    )
+    if not valid:
+        raise _bad_signature()
+
+
+def _denied(node: Node, item_kind: str, reason: str) -> None:
+    """Write an audit event for a denial. It is throttled, because anybody can use a node's public id."""
+    if throttle.due((node.pk, "denied", item_kind)):
+        audit.record(
+            actor=f"node:{node.tss_node_id}",
+            act="node.denied",
+            subject=f"node:{node.tss_node_id}",
+            detail={"what": item_kind, "reason": reason},
+            organisation_id=str(node.organisation_id) if node.organisation_id else "",
+        )
+
+
+def _malformed(error: WireError) -> ServiceError:
+    return invalid(error.field.removeprefix("body."), error.message)
+
+
+def _bad_signature() -> ServiceError:
+    return ServiceError(
+        ErrorCode.BAD_SIGNATURE, "the call's signature is not this node's, or its time is far from this clock"
+    )
+
+
+def seen(node: Node, software: str) -> None:
+    """Record the node's software version and the time of its request, at most once every few seconds."""
+    now = timezone.now()
+    if node.software == software and node.last_seen_at and abs(now - node.last_seen_at) < _PRESENCE:
+        return
+    stale = (
+        Q(last_seen_at__isnull=True)
+        | Q(last_seen_at__lt=db_clock.stamp() - _PRESENCE)
+        | ~Q(software=software)
+    )
+    Node.objects.filter(stale, pk=node.pk).update(last_seen_at=db_clock.stamp(), software=software)
+    # The first response after an upgrade must already have what the new version can read.
+    node.software = software

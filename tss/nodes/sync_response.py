@@ -1,0 +1,422 @@
+"""The response to a node's sync request: new requests, ceremonies to join, complete rounds and what has
+ended.
+
+Everything is read from the database each time, so a lost response is simply built again.
+"""
+
+import uuid
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any
+
+from django.db.models import OuterRef, Q, QuerySet, Subquery
+from django.utils import timezone
+
+from mpc.dealing_messages import ROUND_PREPARED
+from quorate.audit import throttle
+from quorate.db import BoundQuery, CompiledQuery, preload
+from tss import approval_cache, freezes, proofs
+from tss.approval_cache import read_approvals
+from tss.models import (
+    OPEN_STATES,
+    Approval,
+    Ceremony,
+    CeremonyState,
+    Decision,
+    Message,
+    Participant,
+    ShareSet,
+    SignedBy,
+    State,
+    TssRequest,
+    Voter,
+)
+from tss.nodes import catch_up, confirmation_codes, erase_delivery
+from tss.proofs import to_base64
+from tss.sync import policy_updates, proof_cache, push_events
+from vaults.models import Node
+from wire.envelope import ABORT, ROUND_MESSAGE
+from wire.fields import Fields, WireError
+from wire.node_api_limits import MAX_CEREMONIES, MAX_EPOCHS, MAX_KNOWN
+from wire.software_version import version_of
+
+_MAX_EPOCH = 2**32 - 1
+_MAX_REQUESTS = 20
+_POLICY_STATEMENTS_SINCE = (0, 3, 0)
+# This limits the envelopes and documents of one response, before Base64. A node that is far behind syncs
+# again.
+_MAX_ANSWER_BYTES = 8 << 20
+
+
+def _of_others(ceremony: Any, round: Any, index: Any) -> "QuerySet[Message, Any]":
+    """Select the envelopes of a round that other participants sent to participant `index` or to all."""
+    slots = Message.objects.filter(ceremony=ceremony, type=ROUND_MESSAGE, round=round)
+    others = slots.filter(recipient__in=[0, index]).exclude(sender=index)
+    return others.order_by("sender").values_list("envelope", flat=True)
+
+
+def _place(model: type[Voter | Participant], **where: Any) -> Subquery:
+    return Subquery(model.objects.filter(**where).values("pk"))
+
+
+# These queries run in every sync request, and again whenever a waiting request is woken.
+_ROUND = CompiledQuery(_of_others)
+_AWAITING = CompiledQuery(
+    lambda node, known, now: (
+        TssRequest.objects.filter(voters__node=node, state=State.AWAITING_APPROVAL, expires_at__gt=now)
+        .exclude(digest__in=known)
+        .order_by("created_at")
+        .values_list("pk", "vault")[:_MAX_REQUESTS]
+    )
+)
+_WHOLE = CompiledQuery(lambda requests: TssRequest.objects.filter(pk__in=requests).order_by("created_at"))
+# These two queries start from a few rows and look up the node's membership in each. With a join, a new
+# database without statistics would start from every request or ceremony in which the node ever took part.
+_CLOSED = CompiledQuery(
+    lambda node, known: (
+        TssRequest.objects.alias(place=_place(Voter, request=OuterRef("pk"), node=node))
+        .filter(digest__in=known, place__isnull=False)
+        .exclude(state__in=OPEN_STATES)
+        .values_list("digest", "state")
+    )
+)
+_PLACES = CompiledQuery(
+    lambda node, sessions: Participant.objects.select_related("ceremony").filter(
+        pk__in=Ceremony.objects.filter(Q(state=CeremonyState.OPEN) | Q(pk__in=sessions)).values(
+            place=_place(Participant, ceremony=OuterRef("pk"), node=node)
+        )
+    )
+)
+
+
+@dataclass(frozen=True)
+class Ask:
+    """The state that a node reports in a sync request, from which its updates are computed.
+
+    `known` has the hex digests of the requests that it knows. `sessions` maps hex session ids to the round
+    that it waits for. `epochs` maps group ids to the epoch of the newest certified set in its store.
+    `passkeys` maps hex digests to the passkey decision that it has already received.
+    """
+
+    known: frozenset[str]
+    sessions: dict[str, int]
+    epochs: dict[str, int]
+    passkeys: dict[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def take(cls, fields: Fields) -> "Ask":
+        """Parse `known`, `sessions`, `epochs` and `passkeys` from a sync request. Raises WireError."""
+        known = fields.texts("known", max_length=MAX_KNOWN)
+        for position, digest in enumerate(known):
+            _check_hash(digest, f"{fields.path('known')}[{position}]")
+        sessions = _numbers(fields, "sessions", limit=MAX_CEREMONIES, high=255)
+        for session_id in sessions:
+            _check_hash(session_id, f"{fields.path('sessions')}.{session_id[:64]}")
+        return cls(
+            frozenset(known),
+            sessions,
+            _numbers(fields, "epochs", limit=MAX_EPOCHS, high=_MAX_EPOCH),
+            _decisions(fields, "passkeys"),
+        )
+
+
+@dataclass
+class News:
+    """The updates for a node. The object is truthy if they should end a long poll before its timeout."""
+
+    requests: list[dict[str, Any]] = field(default_factory=list)
+    closed: list[dict[str, Any]] = field(default_factory=list)
+    starts: list[dict[str, Any]] = field(default_factory=list)
+    messages: list[dict[str, Any]] = field(default_factory=list)
+    aborts: list[dict[str, Any]] = field(default_factory=list)
+    ended: list[dict[str, Any]] = field(default_factory=list)
+    certificates: list[str] = field(default_factory=list)
+    passkeys: list[dict[str, Any]] = field(default_factory=list)
+    codes: list[dict[str, str]] = field(default_factory=list)
+    freezes: list[dict[str, Any]] = field(default_factory=list)
+    policy_news: list[str] = field(default_factory=list)
+    erasures: list[dict[str, Any]] = field(default_factory=list)
+    urgent: bool = False
+
+    def __bool__(self) -> bool:
+        return self.urgent or bool(
+            self.requests or self.closed or self.starts or self.messages or self.passkeys or self.codes
+        )
+
+    def answer(self) -> dict[str, Any]:
+        """Return the JSON fields of the response."""
+        fields = {name: value for name, value in vars(self).items() if name != "urgent"}
+        # Nodes of 0.1.0 do not know these fields, so they are omitted when empty.
+        newer = ("codes", "freezes", "policy_news", "erasures")
+        return {name: value for name, value in fields.items() if value or name not in newer}
+
+
+def read(node: Node, cursor: Ask, *, again: bool = False) -> News:
+    """Read the current updates for the node.
+
+    `again` is true when a long poll reads a second time. A ceremony update is then returned without the other
+    updates, which the node's next request finds.
+    """
+    response, known = News(), sorted(cursor.known)
+    participations = _PLACES.bind(node=node.pk, sessions=sorted(cursor.sessions))
+    awaiting = _AWAITING.bind(node=node.pk, known=known, now=timezone.now())
+    known_queries = (
+        (_CLOSED.bind(node=node.pk, known=known), proof_cache.taking(node, known)) if known else ()
+    )
+    erased = erase_delivery.query(node, cursor.epochs)
+    with preload(
+        participations, awaiting, *known_queries, freezes.query(node), policy_updates.query(node), erased
+    ):
+        _ceremonies(node, cursor, response)
+        if not (again and (response.starts or response.messages)):
+            _requests(node, awaiting(), response)
+            _known(node, cursor, response)
+            _certificates(node, cursor, response)
+            _freezes(node, response)
+            _policy_news(node, response)
+            response.erasures = erase_delivery.news(node, cursor.epochs, erased)
+            response.urgent |= bool(response.erasures)
+    return response
+
+
+def _requests(node: Node, awaiting: Sequence[tuple[str, uuid.UUID]], response: News) -> None:
+    # Most sync requests find no new request, and full request rows are expensive to load.
+    if not awaiting:
+        return
+    ids = [request_id for request_id, _ in awaiting]
+    with preload(
+        _WHOLE.bind(requests=ids),
+        approval_cache.query(ids),
+        *(proof_cache.query(node, *each) for each in awaiting),
+    ):
+        full_requests = _WHOLE(requests=ids)
+        read_approvals(*full_requests)
+        _show(node, full_requests, response)
+
+
+def _show(node: Node, full_requests: Sequence[TssRequest], response: News) -> None:
+    """Add the documents of new requests until the response is full or has a page of certificates."""
+    bytes_left = _MAX_ANSWER_BYTES
+    with preload(*(proofs.query(request, proof_cache.by(node, request)) for request in full_requests)):
+        for request in full_requests:
+            bundle = proof_cache.showing(node, request)
+            bytes_left -= _size(bundle.documents)
+            if response.requests and (bytes_left < 0 or bundle.beside):
+                break
+            proof_cache.note(node, request, bundle)
+            response.requests.append({"documents": bundle.documents})
+            response.certificates = bundle.beside
+            if bundle.beside:
+                break
+
+
+def _known(node: Node, cursor: Ask, response: News) -> None:
+    """Add updates on the requests that the node knows: closures, passkey votes and typed codes (R10, R13)."""
+    if not cursor.known:
+        return
+    closed = _CLOSED(node=node.pk, known=sorted(cursor.known))
+    response.closed = [{"digest": digest, "state": state} for digest, state in closed]
+    # These requests are still open. Listing them makes the node forget them and fetch them again with more
+    # proofs.
+    response.closed += [
+        {"digest": digest, "state": State.AWAITING_APPROVAL}
+        for digest in proof_cache.take(node, cursor.known)
+    ]
+    if node.card_version == 1 and not node.holder_card["card"]["credentials"]:
+        return  # The holder has never had a passkey.
+    rows = Approval.objects.filter(node=node, kind=SignedBy.PASSKEY, request__digest__in=cursor.known)
+    votes = rows.values_list("request__digest", "decision", "signed")
+    response.passkeys = [
+        signed for digest, decision, signed in votes if cursor.passkeys.get(digest) != decision
+    ]
+    if relayed := confirmation_codes.take(node):
+        response.codes = [{"digest": relayed["digest"], "code": relayed["code"]}] if relayed["code"] else []
+        response.passkeys += [relayed["vote"]] if relayed["vote"] else []
+
+
+def _ceremonies(node: Node, cursor: Ask, response: News) -> None:
+    """Load the node's ceremonies with their rounds and documents, and add their updates to the response."""
+    participations = _PLACES(node=node.pk, sessions=sorted(cursor.sessions))
+    participations.sort(key=_turn)
+    waits = [
+        (each, cursor.sessions[each.ceremony_id])
+        for each in participations
+        if each.ceremony_id in cursor.sessions
+    ]
+    rounds = [_round(each, round) for each, round in waits if _is_complete(each.ceremony, round)]
+    others = [each.ceremony.request_id for each in participations if each.ceremony_id not in cursor.sessions]
+    # The remaining ceremonies start when these have ended.
+    new = sorted(others[: max(0, MAX_CEREMONIES - len(cursor.sessions))])
+    requests = (_WHOLE.bind(requests=new), approval_cache.query(new)) if new else ()
+    with preload(*rounds, *requests):
+        full_requests = _WHOLE(requests=new) if new else []
+        read_approvals(*full_requests)
+        with preload(*(proofs.query(each, proofs.proved_with(each)) for each in full_requests)):
+            _serve(node, cursor, participations, {each.pk: each for each in full_requests}, response)
+
+
+def _turn(participant: Participant) -> tuple[bool, datetime, str]:
+    """Return the sort key that gives all nodes the same order of ceremonies.
+
+    Otherwise each node could fill up with ceremonies that wait for another node. Changes of shares come
+    first, so that they do not wait behind many signatures. The request id breaks ties between ceremonies of
+    one transaction.
+    """
+    ceremony = participant.ceremony
+    return not ceremony.changes_shares, ceremony.started_at, ceremony.request_id
+
+
+def _serve(
+    node: Node,
+    cursor: Ask,
+    participations: Sequence[Participant],
+    new: Mapping[str, TssRequest],
+    response: News,
+) -> None:
+    """Add a start for each new ceremony, and the next round or the end of each ceremony that the node has
+    joined.
+    """
+    bytes_left = _MAX_ANSWER_BYTES
+    for participant in participations:
+        ceremony = participant.ceremony
+        if ceremony.session_id not in cursor.sessions:
+            if ceremony.request_id not in new:
+                continue
+            request = new[ceremony.request_id]
+            documents = proofs.documents(request, proofs.proved_with(request))
+            start = push_events.start(ceremony, documents)
+            bytes_left -= _size(start["documents"])
+            if bytes_left >= 0 or not response.starts:
+                response.starts.append(start)
+            continue
+        next_round = cursor.sessions[ceremony.session_id]
+        served = _serve_round(participant, next_round, bytes_left, response)
+        bytes_left -= served
+        # A node that is behind receives the messages of a successful ceremony before its end. A stalled
+        # ceremony has not ended, so the node keeps waiting for the missing messages (R26).
+        if ceremony.state in (CeremonyState.FAILED, CeremonyState.SUCCEEDED) and not served:
+            if ceremony.state == CeremonyState.FAILED:
+                _serve_aborts(ceremony, participant.index, response)
+            response.ended.append(_end(ceremony))
+            # A node that has prepared a share keeps the session until the outcome is certain, so the failure
+            # need not end every long poll.
+            waits = ceremony.state == CeremonyState.FAILED and next_round >= ROUND_PREPARED
+            response.urgent |= not waits or throttle.due((node.pk, ceremony.session_id))
+
+
+def _is_complete(ceremony: Ceremony, round: int) -> bool:
+    return ceremony.state != CeremonyState.FAILED and round < ceremony.round
+
+
+def _round(participant: Participant, round: int) -> BoundQuery:
+    return _ROUND.bind(ceremony=participant.ceremony_id, round=round, index=participant.index)
+
+
+def _serve_round(participant: Participant, next_round: int, bytes_left: int, response: News) -> int:
+    """Add the round that the node waits for if it is complete, and return the number of bytes added.
+
+    The round must include the node's own message, so the database knows before any node that all have
+    prepared.
+    """
+    ceremony = participant.ceremony
+    if not _is_complete(ceremony, next_round):
+        return 0
+    envelopes = list(map(bytes, _round(participant, next_round)()))
+    size = sum(map(len, envelopes))
+    # A round whose messages have been deleted is not served.
+    if len(envelopes) < ceremony.participants - 1 or (size > bytes_left and response.messages):
+        return 0
+    response.messages.append(
+        {
+            "session_id": ceremony.session_id,
+            "round": next_round,
+            "envelopes": [to_base64(envelope) for envelope in envelopes],
+        }
+    )
+    return size
+
+
+def _serve_aborts(ceremony: Ceremony, index: int, response: News) -> None:
+    aborts = Message.objects.filter(ceremony=ceremony, type=ABORT).exclude(sender=index).order_by("sender")
+    response.aborts += [
+        {"session_id": ceremony.session_id, "envelope": to_base64(bytes(envelope))}
+        for envelope in aborts.values_list("envelope", flat=True)
+    ]
+
+
+def _end(ceremony: Ceremony) -> dict[str, Any]:
+    certificate = None
+    if ceremony.changes_shares and ceremony.state == CeremonyState.SUCCEEDED:
+        share_sets = ShareSet.objects.filter(ceremony=ceremony)
+        certificate = share_sets.values_list("certificate", flat=True).first()
+    return {
+        "session_id": ceremony.session_id,
+        "state": ceremony.state,
+        "reason": ceremony.reason,
+        "certificate": to_base64(bytes(certificate)) if certificate else None,
+    }
+
+
+def _certificates(node: Node, cursor: Ask, response: News) -> None:
+    # The certificates are looked up when the node's epochs change, and occasionally otherwise. A node that
+    # cannot use them must not get an immediate response to every poll.
+    if response.certificates or not throttle.due((node.pk, "certificates"), frozenset(cursor.epochs.items())):
+        return
+    response.certificates = [to_base64(each) for each in catch_up.certificates_for(node, cursor.epochs)]
+    response.urgent |= bool(response.certificates)
+
+
+def _freezes(node: Node, response: News) -> None:
+    """Add the active freezes when there is a new one, and occasionally otherwise. Nodes ignore repeats."""
+    active = freezes.news(node)
+    times = frozenset(each["freeze"]["time"] for each in active)
+    if active and throttle.due((node.pk, "freezes"), times):
+        response.freezes, response.urgent = active, True
+
+
+def _policy_news(node: Node, response: News) -> None:
+    """Add the vaults for which the node should call `tss.nodes.policies`. Older nodes do not support this."""
+    if version_of(node.software) < _POLICY_STATEMENTS_SINCE:
+        return
+    response.policy_news = sorted(map(str, policy_updates.query(node)()))
+    response.urgent |= bool(response.policy_news) and throttle.due(
+        (node.pk, "policies"), tuple(response.policy_news)
+    )
+
+
+def _size(documents: dict[str, Any]) -> int:
+    """Estimate the size of a request's documents in bytes, counting only the parts that can be large."""
+    texts = (
+        documents["manifest"],
+        documents["source_manifest"],
+        documents.get("signed_request", ""),
+        *documents["certificates"],
+    )
+    return sum(map(len, texts)) + sum(len(change["manifest"]) for change in documents["decrees"])
+
+
+def _numbers(fields: Fields, name: str, *, limit: int, high: int) -> dict[str, int]:
+    path, value = fields.path(name), fields.take(name)
+    if not isinstance(value, dict) or len(value) > limit:
+        raise WireError(path, f"must be an object of at most {limit} entries")
+    for key, number in value.items():
+        if isinstance(number, bool) or not isinstance(number, int) or not 0 <= number <= high:
+            raise WireError(f"{path}.{key[:64]}", f"must be an integer, 0 to {high}")
+    return dict(value)
+
+
+def _decisions(fields: Fields, name: str) -> dict[str, str]:
+    path, value = fields.path(name), fields.take(name)
+    if not isinstance(value, dict) or len(value) > MAX_KNOWN:
+        raise WireError(path, f"must be an object of at most {MAX_KNOWN} entries")
+    for digest, decision in value.items():
+        _check_hash(digest, f"{path}.{digest[:64]}")
+        if decision not in Decision.values:
+            raise WireError(f"{path}.{digest}", f"must be one of {', '.join(Decision.values)}")
+    return dict(value)
+
+
+def _check_hash(text: str, path: str) -> None:
+    if len(text) != 64 or text.strip("0123456789abcdef"):
+        raise WireError(path, "must be 64 lower-case hex digits")

@@ -1,0 +1,94 @@
+"""The timeline of a request: all its events in chronological order."""
+
+from django.db.models import Count, Max
+
+from tss.ceremonies import rounds
+from tss.models import Erasure, Message, RequestType, SetStatement, TssRequest
+from tss.reports.verification_documents import names_by_node
+from tss.representation import milliseconds
+from tss.responses import Timeline, TimelineEntry
+from wire.envelope import ROUND_MESSAGE
+
+_NODE = "node:"
+
+
+def timeline(request: TssRequest) -> Timeline:
+    """Return the request's events, ceremonies, complete rounds and share statements, oldest first."""
+    names = names_by_node(request)
+    # The sort is stable, so events with the same time stay in version order.
+    entries = sorted(
+        [*_events(request, names), *_ceremonies(request), *_rounds(request), *_statements(request, names)],
+        key=lambda entry: entry["time"],
+    )
+    return {"tss_request_id": request.id, "state": request.state, "entries": entries}
+
+
+def _events(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
+    return [
+        {
+            "time": milliseconds(event.time),
+            "kind": event.kind,
+            "state": event.state,
+            "actor": event.actor,
+            "name": names.get(event.actor.removeprefix(_NODE), ""),
+            "version": event.version,
+            "detail": event.detail,
+        }
+        for event in request.events.order_by("version")
+    ]
+
+
+def _ceremonies(request: TssRequest) -> list[TimelineEntry]:
+    entries: list[TimelineEntry] = []
+    for ceremony in request.ceremonies.order_by("started_at"):
+        common = {"session_id": ceremony.session_id, "attempt": ceremony.attempt}
+        began = {**common, "dealers": ceremony.dealers, "participants": ceremony.participants}
+        entries.append({"time": milliseconds(ceremony.started_at), "kind": "ceremony_began", "detail": began})
+        if ceremony.finished_at is not None:
+            ended = {
+                **common,
+                "ended": ceremony.state,
+                "reason": ceremony.reason,
+                "blamed_node_ids": ceremony.blamed_node_ids,
+                "proven": ceremony.proven,
+            }
+            time = milliseconds(ceremony.finished_at)
+            entries.append({"time": time, "kind": "ceremony_ended", "detail": ended})
+    return entries
+
+
+def _rounds(request: TssRequest) -> list[TimelineEntry]:
+    ceremonies = {ceremony.pk: ceremony for ceremony in request.ceremonies.all()}
+    round_counts = (
+        Message.objects.filter(ceremony__request=request, type=ROUND_MESSAGE)
+        .values("ceremony", "round")
+        .annotate(count=Count("pk"), last=Max("received_at"))
+    )
+    return [
+        {
+            "time": milliseconds(row["last"]),
+            "kind": "round_complete",
+            "detail": {"session_id": row["ceremony"], "round": row["round"] + 1},
+        }
+        for row in round_counts
+        if row["count"] == rounds.expected(ceremonies[row["ceremony"]], row["round"])
+    ]
+
+
+def _statements(request: TssRequest, names: dict[str, str]) -> list[TimelineEntry]:
+    rows = SetStatement.objects.filter(ceremony__request=request)
+    if request.type == RequestType.ERASE and Erasure.objects.filter(request=request).exists():
+        rows = SetStatement.objects.filter(
+            ceremony__request__target_group=request.target_group_id, received_at__gte=request.created_at
+        )
+        names = dict(request.target_group.holders.values_list("node", "name")) | names
+    return [
+        {
+            "time": milliseconds(row.received_at),
+            "kind": f"set_{row.state}",
+            "actor": f"{_NODE}{row.node_id}",
+            "name": names.get(row.node_id, ""),
+            "detail": {"session_id": row.ceremony_id},
+        }
+        for row in rows.order_by("received_at", "pk")
+    ]

@@ -1,0 +1,175 @@
+"""Documents for verifying a request offline: intent, receipt, decisions, evidence and export package."""
+
+import json
+from operator import attrgetter
+from typing import Any
+
+from tss import responses
+from tss.approval_cache import approvals_of
+from tss.ceremonies import signatures
+from tss.documents import intent_of, stored_certificate
+from tss.models import (
+    CeremonyState,
+    Erasure,
+    Evidence,
+    Message,
+    Refusal,
+    RequestType,
+    ShareSet,
+    State,
+    TssRequest,
+)
+from tss.proofs import certificates, to_base64
+from tss.reports.review_flags import flags
+from tss.representation import milliseconds, serialize_request
+from vaults.errors import wrong_state
+from vaults.models import ApiKey, GroupType, Vault
+from vaults.responses import AddressAttestation
+from vaults.selectors import groups_in_use
+from wire.envelope import ROUND_MESSAGE
+
+
+def intent(request: TssRequest) -> responses.IntentDossier:
+    """Return everything that the offline verifier needs, apart from a pinned trust anchor (R3).
+
+    `certificate` is the final certificate in Base64, or "" if there is none. `certificates` is the chain from
+    the KeyGen to the sets that the intent names. `proof` is present only for a successful Erase.
+    """
+    erasure = request.type == RequestType.ERASE and Erasure.objects.filter(request=request).first()
+    proof: responses.ErasureProof = {"proof": to_base64(bytes(erasure.proof))} if erasure else {}
+    return {**proof, **_documents(request)}
+
+
+def _documents(request: TssRequest) -> responses.IntentDocuments:
+    final_certificate = (
+        ShareSet.objects.filter(ceremony__request=request).values_list("certificate", flat=True).first()
+    )
+    chain = certificates([intent_of(request.intent)])
+    return {
+        "intent": json.loads(request.intent),
+        "canonical": request.intent,
+        "digest": request.digest,
+        "manifest": request.manifest,
+        "source_manifest": request.source_manifest,
+        "policy": request.policy,
+        "new_policy": request.new_policy,
+        "approvals": [row.signed for row in _decisions(request)],
+        "certificate": to_base64(bytes(final_certificate)) if final_certificate else "",
+        "certificates": [to_base64(certificate) for certificate in chain],
+    }
+
+
+def receipt(request: TssRequest) -> responses.Receipt:
+    """Return a Sign request's documents and signatures, from which the verifier reports who approved what.
+
+    `names` has the display names of the vault, holders and requester by id; nobody has signed them. Raises
+    ServiceError 2029 if the request has no signatures.
+    """
+    if not has_signed(request):
+        raise wrong_state("a receipt is for a Sign request that has succeeded")
+    names = {str(request.vault_id): request.vault.name, **names_by_node(request)}
+    requester = intent_of(request.intent).requester
+    if creator := request.requester_member or ApiKey.objects.filter(public_key=requester.api_key).first():
+        names[requester.id] = creator.name
+    return {**_documents(request), "signatures": signatures.represent(request), "names": names}
+
+
+def has_signed(request: TssRequest) -> bool:
+    """Return whether the request has produced signatures."""
+    return bool(signatures.represent(request))
+
+
+def attestation(vault: Vault) -> AddressAttestation:
+    """Return the certificate and manifest of the Main group's share set, which attest the vault's root keys.
+
+    All Main holders' nodes signed the certificate when they received their shares. Anybody can derive the
+    addresses from it, so no node has to sign again. Raises ServiceError 2029 if the vault has no key.
+    """
+    main = ShareSet.objects.filter(group__in=groups_in_use(), group__type=GroupType.MAIN, active=True)
+    share_set = main.filter(group__vault=vault).first()
+    if share_set is None:
+        raise wrong_state("the vault has no key")
+    return {"certificate": to_base64(bytes(share_set.certificate)), "manifest": share_set.manifest}
+
+
+def export_package(request: TssRequest) -> responses.ExportPackage:
+    """Return the holders' encrypted messages of an Export, with the intent and certificate to verify them.
+
+    Raises ServiceError 2029 unless the request is a successful Export whose messages are still stored.
+    """
+    source = intent_of(request.intent).source
+    if request.type != RequestType.EXPORT or request.state != State.SUCCEEDED or source is None:
+        raise wrong_state("the request is no Export that has succeeded")
+    ceremony = {"ceremony__request": request, "ceremony__state": CeremonyState.SUCCEEDED}
+    rows = Message.objects.filter(type=ROUND_MESSAGE, **ceremony).order_by("sender")
+    messages = [to_base64(bytes(envelope)) for envelope in rows.values_list("envelope", flat=True)]
+    if not messages:
+        raise wrong_state("the messages were deleted with the mailbox: ask for another Export")
+    certificate = stored_certificate(source.certificate_hash.hex())
+    return {"intent": request.intent, "certificate": to_base64(certificate.encode()), "messages": messages}
+
+
+def approvals(request: TssRequest) -> responses.Approvals:
+    """Return the holders' signed decisions on the request, and the nodes' refusals.
+
+    A decision's `flag` says why the approval should be reviewed (A15), and is usually "".
+    """
+    names = names_by_node(request)
+    flagged = {node_id: flag["code"] for flag in flags(request) for node_id in flag["node_ids"]}
+    return {
+        "digest": request.digest,
+        **serialize_request(request)["approvals"],
+        "decisions": [
+            {
+                "name": names.get(row.node_id, ""),
+                "tss_node_id": row.node_id,
+                "kind": row.kind,
+                "decision": row.decision,
+                "reason": row.reason,
+                "flag": flagged.get(row.node_id, ""),
+                "received_timestamp": milliseconds(row.received_at),
+                "signed": row.signed,
+            }
+            for row in _decisions(request)
+        ],
+        "refusals": [
+            {
+                "name": names.get(row.node_id, ""),
+                "tss_node_id": row.node_id,
+                "code": row.code,
+                "message": row.message,
+                "received_timestamp": milliseconds(row.received_at),
+            }
+            for row in Refusal.objects.filter(request=request).order_by("received_at", "pk")
+        ],
+    }
+
+
+def evidence(request: TssRequest) -> responses.Evidence:
+    """Return the request's pairs of conflicting envelopes in Base64, verifiable with the roster (R22)."""
+    rows = Evidence.objects.filter(ceremony__request=request).order_by("received_at", "pk")
+    return {
+        "evidence": [
+            {
+                "session_id": row.ceremony_id,
+                "kind": row.kind,
+                "meaning": row.get_kind_display(),
+                "sender": row.sender,
+                "round": row.round,
+                "first": to_base64(bytes(row.first)),
+                "second": to_base64(bytes(row.second)),
+                "reporter": row.reporter_id,
+                "received_timestamp": milliseconds(row.received_at),
+            }
+            for row in rows
+        ]
+    }
+
+
+def names_by_node(request: TssRequest) -> dict[str, str]:
+    """Return the display names of the request's voters and notified holders, by node id."""
+    return {voter.node_id: voter.name for voter in sorted(request.voters.all(), key=attrgetter("pk"))}
+
+
+def _decisions(request: TssRequest) -> list[Any]:
+    return sorted(approvals_of(request), key=lambda row: (row.received_at, row.pk))

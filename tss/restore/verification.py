@@ -1,0 +1,193 @@
+"""Verification of a past request that a node uploads. The node's claim alone is never trusted.
+
+The proof consists of the approvals that the intent requires and, if the request created shares, the
+certificate that every participant signed (R9, R12, R25).
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from mpc.certificate import Certificate
+from mpc.errors import MPCError
+from mpc.succession import check_succession
+from tss.builders.draft import reference
+from tss.documents import intent_of, manifest_of, policy_of
+from tss.errors import ItemRefused
+from tss.models import SignedBy
+from tss.proofs import from_base64
+from vaults.selectors import parse_id
+from wire.approval import APPROVE, Approval
+from wire.canonical_json import Json
+from wire.ceremony_context import session_context
+from wire.erase_proof import is_proved
+from wire.fields import Fields, WireError
+from wire.holder_card import HolderCard
+from wire.intent import ERASE, Intent
+from wire.manifest import Manifest
+from wire.passkey_approval import PasskeyApproval, is_passkey
+from wire.required_approvals import votes
+from wire.vault_policy import VaultPolicy
+from wire.vote_checks import check_passkey, complete, holder_cards
+from wire.webauthn_assertion import PasskeyError
+
+TEXTS = ("intent", "manifest", "source_manifest", "policy", "new_policy")
+_MAX_TEXT = 1 << 20
+
+
+@dataclass(frozen=True)
+class Past:
+    """A successful past request that a node has uploaded, with its documents parsed.
+
+    `texts` has the canonical JSON documents by column name. `approvals` has the valid approvals in wire form,
+    by node id and `SignedBy` value. `certificate` is None unless the request created shares. `proof` is empty
+    unless it is an Erase.
+    """
+
+    texts: Mapping[str, str]
+    intent: Intent
+    manifest: Manifest
+    source_manifest: Manifest | None
+    policy: VaultPolicy
+    approvals: Mapping[tuple[str, str], Json]
+    certificate: Certificate | None
+    proof: bytes = b""
+
+    @property
+    def digest(self) -> str:
+        return self.intent.digest().hex()
+
+    @property
+    def cards(self) -> dict[str, HolderCard]:
+        """Return the card of every holder that could vote, by node id."""
+        return holder_cards(self.manifest, self.source_manifest)
+
+
+def read(value: Json) -> Past:
+    """Parse an uploaded request, and verify that its documents match the intent and that its votes were won.
+
+    Raises ItemRefused, WireError or CanonicalError.
+    """
+    fields = Fields(value, "request")
+    texts = {name: fields.text(name, max_length=_MAX_TEXT, empty=True) for name in TEXTS}
+    decisions = fields.list("decisions")
+    encoded = fields.text("certificate", max_length=_MAX_TEXT, empty=True)
+    fields.end()
+    intent, manifest = intent_of(texts["intent"]), manifest_of(texts["manifest"])
+    groups = [group.group_id for group in (intent.source, intent.target) if group]
+    if None in map(parse_id, (intent.vault_id, *groups)):
+        raise ItemRefused("malformed", "an id in it is none of this site's")
+    source = manifest_of(texts["source_manifest"]) if texts["source_manifest"] else None
+    policy = policy_of(texts["policy"])
+    _check_named(intent, manifest, source, policy, texts["new_policy"])
+    if source is not None and not set(intent.eligible) <= set(source.node_ids):
+        raise ItemRefused("bad_eligible", "somebody votes for the source who is no holder of it (R21)")
+    approvals = _approvals(decisions, intent, holder_cards(manifest, source))
+    # Nodes store the proof of an Erase in the certificate field.
+    proof = _proof(encoded, intent) if intent.type == ERASE else b""
+    certificate = None if proof else _certificate(encoded, intent)
+    historic = Past(texts, intent, manifest, source, policy, approvals, certificate, proof)
+    by_node = {node_id for node_id, kind in approvals if kind == SignedBy.NODE}
+    by_passkey = {node_id for node_id, kind in approvals if kind == SignedBy.PASSKEY}
+    approved = complete(historic.cards, by_node, by_passkey)
+    if not all(vote.won(approved) for vote in votes(intent, manifest, policy)):
+        raise ItemRefused("missing_approval", "the votes that were shown do not approve the request")
+    return historic
+
+
+def check_certificate(historic: Past, source: Certificate | None) -> None:
+    """Raise ItemRefused unless the request's certificate is valid, belongs to it and follows `source`.
+
+    `source` is the certificate of the source share set, taken from the database.
+    """
+    certificate = historic.certificate
+    if certificate is None:
+        return
+    context = certificate.statement.context
+    ids = {each.index: each.node_id for each in context.participants}
+    dealers = [ids[dealer.index] for dealer in context.dealers] if historic.source_manifest else []
+    try:
+        expected = session_context(
+            historic.intent, historic.manifest, historic.source_manifest, context.attempt, dealers
+        )
+        if context != expected:
+            raise ItemRefused("foreign_certificate", "the certificate is not of this request")
+        certificate.verify()
+        if source is not None:
+            check_succession(certificate, source)
+    except (MPCError, WireError) as error:
+        raise ItemRefused("invalid_certificate", str(error)) from None
+
+
+def _check_named(
+    intent: Intent, manifest: Manifest, source: Manifest | None, policy: VaultPolicy, new_policy: str
+) -> None:
+    """Raise ItemRefused unless each document is the one that the intent names."""
+    named = [(manifest, intent.target)]
+    if source is not None and intent.source is not None:
+        named.append((source, intent.source))
+    same = (source is None) == (intent.source is None) and all(
+        reference(roster, group.certificate_hash) == group
+        and (roster.organisation_id, roster.vault_id) == (intent.organisation_id, intent.vault_id)
+        for roster, group in named
+    )
+    same = same and (policy.hash(), policy.vault_id) == (intent.policy_hash, intent.vault_id)
+    if bool(new_policy) != bool(intent.new_policy_hash):
+        same = False
+    elif new_policy:
+        changed = policy_of(new_policy)
+        followed = (changed.hash(), changed.vault_id, changed.predecessor)
+        same = same and followed == (intent.new_policy_hash, intent.vault_id, intent.policy_hash)
+    if not same:
+        raise ItemRefused("documents_mismatch", "the documents are not those that the intent names")
+
+
+def _proof(encoded: str, intent: Intent) -> bytes:
+    proof = from_base64(encoded)
+    if not is_proved(intent, proof):
+        raise ItemRefused("bad_key_proof", "the proof of the Erase is missing or invalid")
+    return proof
+
+
+def _certificate(encoded: str, intent: Intent) -> Certificate | None:
+    if bool(encoded) != intent.makes_shares:
+        raise ItemRefused("no_certificate", "a certificate goes with new shares, and with nothing else")
+    if not encoded:
+        return None
+    try:
+        return Certificate.parse(from_base64(encoded))
+    except MPCError as error:
+        raise ItemRefused("invalid_certificate", str(error)) from None
+
+
+def _approvals(
+    decisions: Iterable[Json], intent: Intent, cards: Mapping[str, HolderCard]
+) -> dict[tuple[str, str], Json]:
+    """Return the valid approvals by node id and `SignedBy` value. Invalid decisions are ignored."""
+    approvals: dict[tuple[str, str], Json] = {}
+    for item in decisions:
+        try:
+            if is_passkey(item):
+                vote = PasskeyApproval.from_json(item)
+                check_passkey(vote, intent, intent.digest(), cards)
+                kind, decision = SignedBy.PASSKEY, vote.decision
+                node_id = vote.node_id
+            else:
+                approval = Approval.from_json(item)
+                if not _is_valid(approval, intent, cards):
+                    continue
+                kind, decision, node_id = SignedBy.NODE, approval.decision, approval.node_id
+        except (WireError, PasskeyError):
+            continue
+        if decision == APPROVE:
+            approvals[node_id, str(kind)] = item
+    return approvals
+
+
+def _is_valid(approval: Approval, intent: Intent, cards: Mapping[str, HolderCard]) -> bool:
+    card = cards.get(approval.node_id)
+    return (
+        card is not None
+        and approval.digest == intent.digest()
+        and intent.not_before <= approval.time <= intent.expires
+        and approval.verify(card.signing_key)
+    )

@@ -1,0 +1,58 @@
+"""Cancellation of a request that has not started, and manual retry of a failed request."""
+
+from django.db import IntegrityError
+from django.utils import timezone
+
+from tss.models import State, TssRequest
+from tss.requests.lifecycle import STOPPABLE, transition, with_fresh
+from tss.requests.preconditions import must_go_on, obstacle
+from tss.sync import notify_nodes
+from vaults.actors import Actor
+from vaults.errors import wrong_state
+
+
+def cancel_request(*, actor: Actor, request: TssRequest) -> TssRequest:
+    """Cancel a request that has not started. Raises ServiceError 2029 if it is running or has ended."""
+
+    def step(fresh: TssRequest) -> TssRequest:
+        if fresh.state not in STOPPABLE:
+            raise wrong_state(f"a request that is {fresh.state} cannot be cancelled")
+        if must_go_on(fresh):
+            raise wrong_state("all holders have prepared their new shares: the request can only be completed")
+        notify_nodes.wake_holders(fresh)
+        reason = f"cancelled by {actor.label}"
+        return transition(request=fresh, to=State.CANCELLED, actor=actor, reason=reason)
+
+    return with_fresh(request.id, step)
+
+
+def retry_request(*, actor: Actor, request: TssRequest) -> TssRequest:
+    """Retry a failed request with the approvals that it already has (R20, R21, R26).
+
+    Raises ServiceError 2029 if the request has not failed, its failure is final, it has no attempts left, it
+    has expired, its intent is no longer valid, or its group has another open request.
+    """
+
+    def step(fresh: TssRequest) -> TssRequest:
+        if fresh.state != State.FAILED:
+            raise wrong_state(f"a request that is {fresh.state} cannot be retried")
+        if not fresh.retryable:
+            raise wrong_state(f"a retry cannot help: {fresh.state_reason}")
+        resumes = must_go_on(fresh)
+        if not resumes and timezone.now() >= fresh.expires_at:
+            raise wrong_state("the request has expired: make a new one")
+        if reason := obstacle(fresh):
+            raise wrong_state(f"{reason}: make a new request")
+        notify_nodes.wake_holders(fresh)
+        return transition(
+            request=fresh,
+            to=State.APPROVED,
+            actor=actor,
+            reason=f"retried by {actor.label}",
+            same_attempt=resumes,
+        )
+
+    try:
+        return with_fresh(request.id, step)
+    except IntegrityError:
+        raise wrong_state("the group has another open request meanwhile") from None

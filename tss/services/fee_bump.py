@@ -1,0 +1,66 @@
+"""Replacement of a signed payment that is not mined: speeding it up with higher fees, or cancelling it."""
+
+from chains.bitcoin.replace_by_fee import Irreplaceable
+from tss.builders import Wish
+from tss.documents import intent_of
+from tss.models import OPEN_STATES, RequestType, State, TssRequest
+from tss.services.creation import create_request
+from vaults.actors import Actor
+from vaults.errors import as_api_errors, invalid, wrong_state
+from vaults.models import GroupStatus
+from wire.fee_bump import can_be_replaced, replacing_batch
+from wire.signed_request import SignedCall
+
+
+def replace_request(
+    *,
+    actor: Actor,
+    request: TssRequest,
+    call_off: bool = False,
+    rise: int | None = None,
+    description: str = "",
+    external_id: str = "",
+    signed_call: SignedCall | None = None,
+) -> TssRequest:
+    """Create a Sign request that reuses the nonces or coins of a successful Sign request.
+
+    The chain accepts only one of the two transactions. `call_off` cancels the payment with a transaction to
+    the vault's own account. `rise` is the fee increase in percent. `external_id`, if given, must be that of
+    the replaced request. Raises ServiceError like `create_request`, and 2029 if the request cannot be
+    replaced.
+    """
+    if problem := why_not(request):
+        raise wrong_state(problem)
+    if external_id and external_id != request.external_id:
+        original_id = request.external_id or "none"
+        raise invalid("external_id", f"must be that of the replaced request, which has {original_id}")
+    try:
+        with as_api_errors():
+            batch = replacing_batch(intent_of(request.intent), rise, call_off=call_off)
+    except Irreplaceable as error:
+        raise wrong_state(str(error)) from None
+    group = request.target_group
+    in_use = group.status == GroupStatus.VALID and group.retired_at is None
+    return create_request(
+        Wish(
+            actor=actor,
+            vault=request.vault,
+            type=RequestType.SIGN,
+            target_group_id=str(group.id) if in_use else "",
+            description=description,
+            batch=batch,
+            replaces=request,
+            external_id=request.external_id,
+            signed_call=signed_call,
+        )
+    )
+
+
+def why_not(request: TssRequest) -> str:
+    """Return why the request's payment cannot be sped up or cancelled, or "" if it can."""
+    if request.type != RequestType.SIGN or request.state != State.SUCCEEDED:
+        return "only what has been signed can be replaced: cancel what has not"
+    if not can_be_replaced(intent_of(request.intent)):
+        return "it has signed no transaction of Ethereum or Bitcoin, and no others can be replaced"
+    later = request.replaced_by.filter(state__in=(*OPEN_STATES, State.SUCCEEDED)).first()
+    return f"request {later.id} replaces it already: go on from that one" if later else ""

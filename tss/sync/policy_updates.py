@@ -1,0 +1,37 @@
+"""Tracking of the nodes that lack a vault's latest governance changes or policy statements (R12)."""
+
+import uuid
+
+from quorate.db import BoundQuery, CompiledQuery
+from tss.models import PolicyStatement
+from tss.sync import notify_nodes
+from vaults.models import Holder, Node
+
+# The query runs in every sync request. A node learns of further vaults after it has fetched these.
+_MAX_ANNOUNCED = 64
+_ANNOUNCED = CompiledQuery(
+    lambda node: PolicyStatement.objects.filter(node=node, has_news=True).values_list("vault", flat=True)[
+        :_MAX_ANNOUNCED
+    ]
+)
+
+
+def announce(vault_id: uuid.UUID) -> None:
+    """Flag a governance change for every holder's node and wake the nodes. The caller must lock the vault."""
+    node_ids = set(Holder.objects.filter(group__vault=vault_id).values_list("node", flat=True))
+    rows = [PolicyStatement(vault_id=vault_id, node_id=node_id) for node_id in sorted(node_ids)]
+    PolicyStatement.objects.bulk_create(rows, ignore_conflicts=True)
+    mark(vault_id)
+    notify_nodes.wake(node_ids)
+
+
+def mark(vault_id: uuid.UUID) -> None:
+    """Flag an update that each node learns of at its next sync, without waking it. The caller must lock the
+    vault.
+    """
+    PolicyStatement.objects.filter(vault=vault_id).update(has_news=True)
+
+
+def query(node: Node) -> BoundQuery:
+    """Return the query for the ids of the vaults that have policy updates for the node."""
+    return _ANNOUNCED.bind(node=node.pk)

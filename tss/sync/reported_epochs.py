@@ -1,0 +1,101 @@
+"""Detection of a database that is behind the nodes' share sets, because it was restored from an old dump.
+
+The holders' stores are the source of truth for share sets, and every sync request reports their epochs. While
+a node reports a later set than the database has, the vault's requests do not start, so that no epoch is
+created twice. `tss.restore` recovers the missing sets.
+
+A holder can lie about its epoch. The reporting holders are therefore shown to users, and a holder that is
+being replaced is ignored, so that it cannot block its own replacement.
+"""
+
+import uuid
+from collections.abc import Mapping
+from typing import Any
+
+from django.db.models import Exists, F, Max, OuterRef, Q, QuerySet
+from django.db.models.functions import Coalesce
+
+from quorate.audit import throttle
+from quorate.db import BoundQuery, CompiledQuery
+from tss.models import Ceremony, CeremonyState, ReportedSet
+from tss.sync import proof_cache
+from vaults.actors import Actor
+from vaults.models import Group, Holder, HolderStatus, Node
+from vaults.selectors import parse_id
+from wire.node_api_limits import MAX_EPOCHS
+
+
+def query(vault_id: uuid.UUID) -> BoundQuery:
+    """Return the query that `problem` runs, for `preload`."""
+    return _BEYOND.bind(vault=vault_id)
+
+
+def problem(vault_id: uuid.UUID) -> str:
+    """Return a message if a holder reports a later share set of the vault than the database has, else ""."""
+    for epoch, stored_epoch, _ in query(vault_id)():
+        return (
+            f"nodes hold a later share set (epoch {epoch}) than this database (epoch {stored_epoch}), "
+            "which takes it back from them"
+        )
+    return ""
+
+
+def witnesses(vault_id: uuid.UUID) -> list[str]:
+    """Return the ids of the nodes that report a later share set of the vault than the database has."""
+    return sorted({node_id for _, _, node_id in query(vault_id)()})
+
+
+def compare(node: Node, epochs: Mapping[str, int]) -> None:
+    """Record the node's groups for which it reports a different epoch than the database has.
+
+    `epochs` maps group ids to the epoch of the newest certified set in the node's store. An omitted group
+    means that the node has no set of it, unless the node reports the maximum number of groups.
+    """
+    claimed = {key: epoch for text, epoch in epochs.items() if (key := parse_id(text)) is not None}
+    # While a ceremony can still succeed, the nodes may have its certificate before the coordinator does. The
+    # states are combined with OR and not with IN, because each has its own partial index, without which the
+    # query reads every ceremony.
+    either = Q(state=CeremonyState.OPEN) | Q(state=CeremonyState.STALLED)
+    unfinished = Ceremony.objects.filter(either, vault=OuterRef("vault"))
+    groups = Group.objects.filter(~Exists(unfinished), holders__node=node, retired_at=None)
+    if len(epochs) >= MAX_EPOCHS:
+        groups = groups.filter(pk__in=list(claimed))
+    in_sync, verified_epochs = [], proof_cache.epochs(node)
+    for group in groups.select_related("vault").annotate(known=Coalesce(Max("share_sets__epoch"), 0)):
+        epoch = claimed.get(group.pk, 0)
+        if epoch < verified_epochs.get(group.pk, 0) and not _said_before(node, group, epoch):
+            proof_cache.forget(node, group.vault_id)  # The node has just been restored from a backup.
+        if epoch == group.known:
+            in_sync.append(group.pk)
+        else:
+            _note(node, group, epoch, group.known)
+    ReportedSet.objects.filter(node=node, group__in=in_sync).delete()
+
+
+def _said_before(node: Node, group: Group, epoch: int) -> bool:
+    return ReportedSet.objects.filter(group=group, node=node, epoch=epoch).exists()
+
+
+def _note(node: Node, group: Group, epoch: int, known: int) -> None:
+    ReportedSet.objects.update_or_create(group=group, node=node, defaults={"epoch": epoch})
+    if epoch > known and throttle.due(("later_set", node.pk, group.pk)):
+        Actor.of_node(node).did(
+            "share_set.missing",
+            f"group:{group.pk}",
+            {"epoch": epoch, "known": known},
+            group.vault.organisation_id,
+        )
+
+
+def _reported(vault: Any) -> "QuerySet[ReportedSet, tuple[int, int, str]]":
+    """Select the reported epoch, the database's epoch and the node id of reports that are ahead, highest
+    first.
+    """
+    known = Coalesce(Max("group__share_sets__epoch"), 0)
+    holds = Holder.objects.filter(group=OuterRef("group"), node=OuterRef("node"), status=HolderStatus.VALID)
+    rows = ReportedSet.objects.filter(Exists(holds), group__vault=vault, group__retired_at=None)
+    rows = rows.annotate(known=known).filter(epoch__gt=F("known"))
+    return rows.order_by("-epoch").values_list("epoch", "known", "node")
+
+
+_BEYOND = CompiledQuery(_reported)

@@ -1,0 +1,109 @@
+"""Vote tallies of a request. They are computed from its documents and decisions, never from a counter."""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+
+from tss.approval_cache import approvals_of, voters_of
+from tss.documents import need_passkey, votes_of
+from tss.models import Decision, SignedBy, TssRequest
+from wire.approval import REJECT, WITHDRAW
+from wire.canonical_json import CanonicalError
+from wire.fields import WireError
+from wire.required_approvals import SOURCE, Vote
+
+
+@dataclass(frozen=True)
+class Tally:
+    """The status of one vote.
+
+    `counting` has the nodes that can still be counted, which excludes the requester's own source nodes (R14)
+    and holders that rejected or withdrew. `received` has those among them that approved.
+    """
+
+    vote: Vote
+    counting: tuple[str, ...]
+    received: tuple[str, ...]
+
+    @property
+    def won(self) -> bool:
+        return len(self.received) >= self.vote.needed
+
+
+def decisions_of(request: TssRequest) -> dict[str, str]:
+    """Return each holder's effective decision, by node id. Reads the request's approvals.
+
+    An approval is effective once it has every signature that the holder's card requires. A rejection or
+    withdrawal needs only one signature (R13).
+    """
+    by_node: dict[str, dict[str, str]] = {}
+    for row in approvals_of(request):
+        by_node.setdefault(row.node_id, {})[row.kind] = row.decision
+    by_passkey = _need_passkey(request)
+    decisions = {}
+    for node_id, by_kind in by_node.items():
+        vetoes = [each for each in (REJECT, WITHDRAW) if each in by_kind.values()]
+        kinds = {SignedBy.NODE, SignedBy.PASSKEY} if node_id in by_passkey else {SignedBy.NODE}
+        if vetoes:
+            decisions[node_id] = vetoes[0]
+        elif kinds <= set(by_kind):
+            decisions[node_id] = str(Decision.APPROVE)
+    return decisions
+
+
+def lacking_signatures(request: TssRequest) -> dict[str, str]:
+    """Return the missing kind of signature (`SignedBy`) of each half-signed approval, by node id."""
+    approved_kinds: dict[str, set[str]] = {}
+    for row in approvals_of(request):
+        if row.decision == Decision.APPROVE:
+            approved_kinds.setdefault(row.node_id, set()).add(row.kind)
+    by_passkey = _need_passkey(request)
+    return {
+        node_id: str(SignedBy.NODE if kinds == {SignedBy.PASSKEY} else SignedBy.PASSKEY)
+        for node_id, kinds in approved_kinds.items()
+        if len(kinds) == 1 and (node_id in by_passkey or kinds == {SignedBy.PASSKEY})
+    }
+
+
+def tallies(request: TssRequest, decisions: Mapping[str, str] | None = None) -> tuple[Tally, ...]:
+    """Return the tally of each vote that the request must win. Reads the voters if a member made the request.
+
+    `decisions` is the result of `decisions_of`, if the caller already has it. Raises CanonicalError or
+    WireError if the stored documents are corrupt.
+    """
+    if decisions is None:
+        decisions = decisions_of(request)
+    refused = {node_id for node_id, decision in decisions.items() if decision != Decision.APPROVE}
+    return tuple(_tally(vote, refused | _own(request, vote), decisions) for vote in votes_of(request))
+
+
+def least_voters(votes: Collection[Vote]) -> int:
+    """Return the fewest distinct holders that can win all votes, where a holder may count in two votes."""
+    total = sum(vote.needed for vote in votes)
+    if len(votes) < 2:
+        return total
+    first, second = votes
+    both = len(set(first.node_ids) & set(second.node_ids))
+    return total - min(both, first.needed, second.needed)
+
+
+def _tally(vote: Vote, excluded: Collection[str], decisions: Collection[str]) -> Tally:
+    counting = tuple(node_id for node_id in vote.node_ids if node_id not in excluded)
+    return Tally(vote, counting, tuple(node_id for node_id in counting if node_id in decisions))
+
+
+def _need_passkey(request: TssRequest) -> Collection[str]:
+    try:
+        return need_passkey(request.manifest, request.source_manifest)
+    except (CanonicalError, WireError):
+        return set()  # The documents are corrupt, so no vote on this request counts anyway.
+
+
+def _own(request: TssRequest, vote: Vote) -> set[str]:
+    """Return the requester's own nodes among the source holders (R14). A service account owns no nodes."""
+    if vote.side != SOURCE or request.requester_member_id is None:
+        return set()
+    return {
+        node_id
+        for node_id, voter in voters_of(request).items()
+        if voter.source and not voter.counts_as_source
+    }

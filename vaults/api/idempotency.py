@@ -1,0 +1,182 @@
+"""Replay protection and idempotency: a repeated request gets the stored response (docs/api.md).
+
+A request is identified by its signature and, if present, by its Idempotency-Key header. With that header, a
+retry with a new signature still counts as the same request. The header is not signed, so it adds to the
+signature check and never replaces it: a captured request with a different header is still a replay.
+"""
+
+import logging
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from hashlib import sha256
+from http import HTTPStatus
+
+from django.conf import settings
+from django.core.handlers.asgi import ASGIRequest
+from django.db import transaction
+from django.utils import timezone
+
+from mpc.encoding import tagged_hash
+from quorate.db import BoundQuery, execute_batch, insert_sql, preload, update_sql
+from vaults.api import denial_audit
+from vaults.api.authentication import Credential
+from vaults.api.errors import Answer, as_service_error, error_answer, where
+from vaults.errors import ErrorCode, ServiceError, invalid
+from vaults.models import ApiKey, SignedRequest
+
+logger = logging.getLogger("quorate.api")
+
+
+IDEMPOTENCY_HEADER = "Idempotency-Key"
+_MAX_IDEMPOTENCY_KEY = 255
+# A response is stored for this many windows of API_CLOCK_SKEW_MS. After two windows the nonce check rejects
+# the request anyway. The third allows for clock differences between the coordinator's machines.
+_REPLAY_WINDOWS = 3
+_MAX_TRIES = 6
+
+
+class _Repeated(Exception):
+    """Another request with the same signature or Idempotency-Key has already been recorded."""
+
+
+@dataclass(frozen=True)
+class _Claim:
+    """The unique key that identifies a request of an API key, and the time until which it is stored."""
+
+    api_key: ApiKey
+    once_key: str
+    fingerprint: str
+    keep_until: datetime
+
+    @classmethod
+    def signed(cls, credential: Credential) -> "_Claim":
+        retention = timedelta(milliseconds=_REPLAY_WINDOWS * settings.QUORATE["API_CLOCK_SKEW_MS"])
+        return cls(credential.api_key, credential.signature_hash, "", timezone.now() + retention)
+
+    @classmethod
+    def named(cls, request: ASGIRequest, credential: Credential) -> "_Claim | None":
+        """Return the claim for the request's Idempotency-Key, or None if the header is missing.
+
+        Raises ServiceError 2006 unless the header has 1 to 255 printable ASCII characters.
+        """
+        key = request.headers.get(IDEMPOTENCY_HEADER)
+        if key is None:
+            return None
+        if not (0 < len(key) <= _MAX_IDEMPOTENCY_KEY and key.isascii() and key.isprintable()):
+            raise invalid(
+                IDEMPOTENCY_HEADER, f"must be 1 to {_MAX_IDEMPOTENCY_KEY} printable ASCII characters"
+            )
+        method_and_path = ((request.method or "").encode(), request.get_full_path().encode())
+        return cls(
+            credential.api_key,
+            # The tag ensures that no header value can produce the hash of a signature.
+            tagged_hash("quorate/idempotency-key/v1", key.encode()).hex(),
+            tagged_hash(
+                "quorate/idempotent-request/v1", *method_and_path, sha256(request.body).digest()
+            ).hex(),
+            timezone.now() + timedelta(seconds=settings.QUORATE["IDEMPOTENCY_S"]),
+        )
+
+
+def once(
+    request: ASGIRequest,
+    credential: Credential,
+    handler: Callable[[], Answer],
+    check: Callable[[], None],
+    asking: Sequence[BoundQuery] = (),
+) -> Answer:
+    """Run `handler` and store its response in the same transaction, or return the response stored earlier.
+
+    `check` raises an exception if the client lacks permission, so that only a client that still has it gets a
+    stored response (A15). `queries` are preloaded for `handler`.
+
+    A repeat that arrives while the first request is running waits for it at the unique constraint. Error
+    responses are stored too, so that a rejected request cannot succeed when it is replayed after something
+    has changed. The exception is an internal error, which changed nothing and may be retried. If an
+    Idempotency-Key is reused for a different request, the response is error 12009.
+    """
+    for attempt in range(_MAX_TRIES):
+        try:
+            return _once(request, credential, handler, check, asking, repeated=attempt > 0)
+        except _Repeated:  # an identical request came first, and its response is stored by now
+            continue
+    raise ServiceError(ErrorCode.INTERNAL, "the request is being repeated too fast")
+
+
+def _once(
+    request: ASGIRequest,
+    credential: Credential,
+    handler: Callable[[], Answer],
+    check: Callable[[], None],
+    queries: Sequence[BoundQuery],
+    *,
+    repeated: bool,
+) -> Answer:
+    """Make one attempt of `once`. Raises `_Repeated` if an identical request was recorded first.
+
+    Only with `repeated` is a stored response looked up first. Most requests are new, and inserting their
+    claims detects the others.
+    """
+    signature_claim = _Claim.signed(credential)
+    stored_response = _stored(signature_claim) if repeated else None
+    claims = [] if stored_response else [signature_claim]
+    try:
+        if stored_response is None and (key_claim := _Claim.named(request, credential)):
+            stored_response = _stored(key_claim) if repeated else None
+            claims += [] if stored_response else [key_claim]
+        # A stored error needs no permission check. It reveals nothing new, and the client gets the same error
+        # again.
+        if stored_response and stored_response.status < HTTPStatus.BAD_REQUEST:
+            check()
+        if stored_response and not claims:
+            return stored_response
+        with transaction.atomic(), _taken(claims, stored_response or Answer(0, b""), queries) as rows:
+            if stored_response is None:
+                response = handler()
+                columns = {"status": response.status, "body": response.body}
+                execute_batch(*(update_sql(SignedRequest, {"id": row}, columns) for row in rows))
+        return stored_response or response
+    except _Repeated:
+        raise
+    except Exception as cause:
+        error = as_service_error(cause)
+        if error.status >= 500:
+            raise
+        response = error_answer(error, where=where(request))
+        with transaction.atomic(), _taken(claims, response):
+            if denial_audit.is_denial(error):
+                denial_audit.record(credential.api_key, request, error)
+        return response
+
+
+@contextmanager
+def _taken(
+    claims: Sequence[_Claim], response: Answer, queries: Sequence[BoundQuery] = ()
+) -> Iterator[list[int]]:
+    """Insert a row for each claim, preload `queries`, and yield the row ids.
+
+    Raises `_Repeated` if one of the claims already exists.
+    """
+    rows = [SignedRequest(**vars(claim), status=response.status, body=response.body) for claim in claims]
+    inserts = [insert_sql(rows, "ON CONFLICT DO NOTHING RETURNING id")] if rows else []
+    with preload(*queries, first=inserts) as results:
+        row_ids = [row for result in results for (row,) in result]
+        if len(row_ids) < len(rows):
+            raise _Repeated
+        yield row_ids
+
+
+def _stored(claim: _Claim) -> Answer | None:
+    """Return the response stored for the claim, or None. Raises ServiceError 12009 if the request differs."""
+    row = SignedRequest.objects.filter(api_key=claim.api_key, once_key=claim.once_key).first()
+    if row is None:
+        return None
+    if row.fingerprint != claim.fingerprint:
+        raise ServiceError(
+            ErrorCode.IDEMPOTENCY_MISMATCH,
+            f"this {IDEMPOTENCY_HEADER} came with another request before: its fingerprint differs",
+            IDEMPOTENCY_HEADER,
+        )
+    return Answer(row.status, bytes(row.body))

@@ -1,0 +1,94 @@
+"""Helpers for management commands: argument parsing, lookups, JSON output, errors and the audit actor."""
+
+import getpass
+import json
+from argparse import ArgumentTypeError
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from django.contrib.auth.models import User
+from django.core.management.base import CommandError, OutputWrapper
+
+from vaults.actors import Actor
+from vaults.errors import ServiceError
+from vaults.models import Member, Organisation
+from wire.user_input import TypedError, read_id
+
+
+def shell_actor() -> Actor:
+    """Return the audit actor for a management command, named after the operating system user."""
+    return Actor.system(f"shell/{getpass.getuser()}")
+
+
+def print_json(stdout: OutputWrapper, **values: Any) -> None:
+    stdout.write(json.dumps(values, indent=2))
+
+
+def whole_number(low: int, high: int) -> Callable[[str], int]:
+    """Return an argparse type that accepts an integer from `low` to `high`."""
+
+    def read(text: str) -> int:
+        try:
+            # The text is cut because int() rejects very long numbers, and 20 digits are out of range anyway.
+            number = int(text[:20])
+        except ValueError:
+            number = low - 1
+        if not low <= number <= high:
+            raise ArgumentTypeError(f"must be a whole number from {low} to {high}")
+        return number
+
+    return read
+
+
+@contextmanager
+def service_errors() -> Iterator[None]:
+    """Convert a ServiceError to a CommandError."""
+    try:
+        yield
+    except ServiceError as error:
+        raise CommandError(error.message) from error
+
+
+def typed_id(text: str) -> str | None:
+    """Return the canonical form of an id that a user typed, ignoring case and dashes, or None if it is
+    invalid.
+    """
+    try:
+        return read_id(text)
+    except TypedError:
+        return None
+
+
+def find_organisation(text: str) -> Organisation:
+    """Return the organisation with the id `text`. Raises CommandError if there is none."""
+    key = typed_id(text)
+    organisation = Organisation.objects.filter(pk=key).first() if key else None
+    if organisation is None:
+        raise CommandError(f"there is no organisation {text}")
+    return organisation
+
+
+def the_organisation(text: str) -> Organisation:
+    """Return the organisation with the id `text`, or the only organisation if `text` is "".
+
+    Raises CommandError if there is none or the choice is ambiguous.
+    """
+    if text:
+        return find_organisation(text)
+    organisations = list(Organisation.objects.order_by("name")[:20])
+    if not organisations:
+        raise CommandError("there is no organisation yet: make one with create_organisation")
+    if len(organisations) > 1:
+        listing = ", ".join(f"{organisation.id} ({organisation.name})" for organisation in organisations)
+        raise CommandError(f"say which --organisation: {listing}")
+    return organisations[0]
+
+
+def find_member(organisation: Organisation, username: str) -> Member:
+    """Return the organisation's member with this username. Raises CommandError if there is none."""
+    normalized = User.normalize_username(username)
+    member = Member.objects.filter(organisation=organisation, user__username=normalized).first()
+    if member is None:
+        raise CommandError(f"{username} is not a member of {organisation.name}")
+    return member

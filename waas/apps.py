@@ -1,6 +1,0 @@
-from django.apps import AppConfig
-
-
-class WaasConfig(AppConfig):
-    name = "waas"
-    verbose_name = "Wallets"

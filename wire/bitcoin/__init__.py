@@ -1,4 +1,0 @@
-"""Bitcoin transactions and PSBTs, which every node and the coordinator decode independently (R34).
-
-The entry point is `wire.bitcoin.spend.Spend`.
-"""

@@ -1,0 +1,66 @@
+"""Conflict keys: the EVM nonces and Bitcoin coins that a request's transactions use.
+
+A chain accepts only one transaction for each key, so a later transaction with higher fees replaces an earlier
+one.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import chain
+from typing import NamedTuple
+
+from chains.addresses import evm_account, evm_address
+from chains.bitcoin.spend import Spend
+from chains.decoders.ethereum import Transaction
+from chains.decoders.registry import transaction
+from wire.intent import Intent
+from wire.payloads import Reading
+from wire.sign_batch import BatchItem
+
+
+class Payment(NamedTuple):
+    """An EVM transaction in a batch, together with its batch item and the account that sends it."""
+
+    item: BatchItem
+    transaction: Transaction
+    account: bytes
+
+
+def payments(intent: Intent, items: Sequence[BatchItem] | None = None) -> Iterator[Payment]:
+    """Yield the EVM transactions among the intent's items, or among `items` if they are given."""
+    batch = intent.sign
+    if batch is None:
+        return
+    key = next(each for each in intent.expected if each.curve == batch.curve)
+    for item in batch.items if items is None else items:
+        parsed = transaction(batch.scheme, batch.hash, item.message)
+        if isinstance(parsed, Transaction):
+            yield Payment(item, parsed, evm_account(key.child(item.path, batch.rule)))
+
+
+def slots(intent: Intent) -> Mapping[str, bytes]:
+    """Return the intent's conflict keys, each with the unsigned transaction that uses it."""
+    return dict(chain.from_iterable(slots_of(intent, each).items() for each in intent.readings))
+
+
+def slots_of(intent: Intent, payload: Reading) -> Mapping[str, bytes]:
+    """Return the conflict keys of one decoded payload, each with the unsigned transaction that uses it."""
+    if isinstance(payload, Spend):
+        spend = payload.psbt.transaction
+        return {f"Bitcoin {coin.txid[::-1].hex()}:{coin.index}": spend.encode() for coin in spend.inputs}
+    return {
+        f"Ethereum {payment.chain_id} {evm_address(account)} {payment.nonce}": item.message
+        for item, payment, account in payments(intent, payload.items)
+    }
+
+
+def is_replaced(earlier: Intent, later: Intent) -> bool:
+    """Return whether two intents sign different transactions for one conflict key.
+
+    Two requests that sign the same transaction do not conflict. That happens when a PSBT has inputs of two
+    signature schemes.
+    """
+    earlier_keys = slots(earlier)
+    return any(
+        earlier_keys.get(conflict_key, transaction) != transaction
+        for conflict_key, transaction in slots(later).items()
+    )

@@ -1,0 +1,119 @@
+"""Self-certifying node identities (R4), and the signed card that describes a holder (R7)."""
+
+from dataclasses import dataclass
+from functools import lru_cache
+from hashlib import sha256
+
+from mnemonic import Mnemonic
+
+from mpc.base58 import b58encode
+from mpc.encoding import tagged_hash
+from wire.canonical_json import Json, canonical_bytes
+from wire.fields import Fields, WireError
+from wire.passkey_credential import MAX_CREDENTIALS, Credential
+from wire.signed_record import verify_signature
+
+NODE_ID_PREFIX = "quo"
+KINDS = ("api", "service")
+# The methods by which a holder votes. With `node`, the node's signature is enough. With `passkey`, a passkey
+# signature is needed too, and the node may follow the passkey automatically if its own rules allow that
+# (R10). With `both`, the node's operator also confirms each vote.
+NODE, PASSKEY, BOTH = "node", "passkey", "both"
+METHODS = (NODE, PASSKEY, BOTH)
+_CARD_TAG = "quorate/holder-card/v1"
+
+
+def identity_hash(signing_key: bytes, encryption_key: bytes) -> bytes:
+    """Return SHA-256(signing key || encryption key), 32 bytes (R4)."""
+    return sha256(signing_key + encryption_key).digest()
+
+
+@lru_cache(maxsize=4096)
+def node_id(signing_key: bytes, encryption_key: bytes) -> str:
+    """Return the node id for these public keys: "quo" followed by the identity hash in Base58."""
+    return NODE_ID_PREFIX + b58encode(identity_hash(signing_key, encryption_key))
+
+
+def fingerprint_words(signing_key: bytes, encryption_key: bytes) -> str:
+    """Return a node's fingerprint: 128 bits of its identity hash as 12 English BIP 39 words (R4)."""
+    return Mnemonic("english").to_mnemonic(identity_hash(signing_key, encryption_key)[:16])
+
+
+@dataclass(frozen=True)
+class HolderCard:
+    """A holder's description of itself, signed with its identity key.
+
+    `kind` is "service" for a node that the coordinator's operator hosts, which R1 counts, and "api"
+    otherwise. `version` increases with every change. `method` tells how the holder votes (R7), and
+    `credentials` are the passkeys that may vote for the holder.
+    """
+
+    signing_key: bytes
+    encryption_key: bytes
+    kind: str
+    version: int
+    method: str
+    signature: bytes
+    credentials: tuple[Credential, ...] = ()
+
+    @property
+    def node_id(self) -> str:
+        return node_id(self.signing_key, self.encryption_key)
+
+    def body(self) -> dict[str, Json]:
+        """Return the JSON object that the card's signature covers."""
+        return {
+            "v": 1,
+            "node_id": self.node_id,
+            "signing_key": self.signing_key.hex(),
+            "encryption_key": self.encryption_key.hex(),
+            "kind": self.kind,
+            "version": self.version,
+            "method": self.method,
+            "credentials": [each.to_json() for each in self.credentials],
+        }
+
+    @property
+    def needs_passkey(self) -> bool:
+        return self.method != NODE
+
+    def credential(self, credential_id: bytes) -> Credential | None:
+        return next((each for each in self.credentials if each.id == credential_id), None)
+
+    def signed_bytes(self) -> bytes:
+        return tagged_hash(_CARD_TAG, canonical_bytes(self.body()))
+
+    def to_json(self) -> dict[str, Json]:
+        return {"card": self.body(), "signature": self.signature.hex()}
+
+    @classmethod
+    def from_json(cls, value: Json, path: str = "holder_card") -> "HolderCard":
+        """Parse a card and verify its signature. Raises `WireError`, which names the invalid field."""
+        outer = Fields(value, path)
+        fields = outer.object("card")
+        signature = outer.hex("signature", 64)
+        outer.end()
+        fields.version()
+        claimed_id = fields.text("node_id", max_length=64)
+        card = cls(
+            signing_key=fields.hex("signing_key", 32),
+            encryption_key=fields.hex("encryption_key", 32),
+            kind=fields.text("kind", choices=KINDS),
+            version=fields.integer("version", low=1),
+            method=fields.text("method", choices=METHODS),
+            signature=signature,
+            credentials=tuple(
+                map(Credential.from_fields, fields.objects("credentials", max_length=MAX_CREDENTIALS))
+            ),
+        )
+        fields.end()
+        if len({each.id for each in card.credentials}) != len(card.credentials):
+            raise WireError(fields.path("credentials"), "the same credential is there twice")
+        if card.needs_passkey and not card.credentials:
+            raise WireError(fields.path("method"), "needs a passkey, and the card has none")
+        # The id is derived from the keys, so a card cannot claim another node's id (R4).
+        if claimed_id != card.node_id:
+            raise WireError(fields.path("node_id"), "is not the id of these keys")
+        if not verify_signature(card.signing_key, card.signed_bytes(), signature):
+            raise WireError(outer.path("signature"), "is not the holder's signature of this card")
+        return card

@@ -1,0 +1,105 @@
+"""The approvals that each type of request needs (R9, R12, R21).
+
+The coordinator counts the approvals, and every node counts them again.
+
+* KeyGen and Import need every target holder.
+* KeyGenFromKeyGroup, Recovery and Reshare need enough source holders and every target holder.
+* Refresh needs every holder of the group.
+* RoleChange needs enough holders of the Main group and of the promoted group.
+* PolicyChange and Erase need enough holders of the Main group.
+* Sign and Export need enough holders of the group whose shares are used.
+
+The policy has separate numbers for an Export, for a Sign above a spending tier, and for a PolicyChange, which
+could lower those numbers.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+
+from wire.intent import ERASE, EXPORT, POLICY_CHANGE, REFRESH, ROLE_CHANGE, SIGN, Intent
+from wire.manifest import Manifest
+from wire.payloads import Reading
+from wire.software_version import version_of
+from wire.vault_policy import VaultPolicy
+
+SOURCE, TARGET = "source", "target"
+# The first release that decodes transactions as this one does.
+DECODING_SINCE = "0.3.0"
+
+
+@dataclass(frozen=True)
+class Vote:
+    """A vote that a request must win: `needed` of the holders `node_ids` must approve.
+
+    `side` is `SOURCE` or `TARGET`.
+    """
+
+    side: str
+    node_ids: tuple[str, ...]
+    needed: int
+
+    @property
+    def unanimous(self) -> bool:
+        return self.needed == len(self.node_ids)
+
+    def counted(self, approved: Collection[str]) -> tuple[str, ...]:
+        """Return the node ids in `approved` that count in this vote."""
+        return tuple(node_id for node_id in self.node_ids if node_id in approved)
+
+    def won(self, approved: Collection[str]) -> bool:
+        return len(self.counted(approved)) >= self.needed
+
+
+def votes(intent: Intent, manifest: Manifest, policy: VaultPolicy) -> tuple[Vote, ...]:
+    """Return all votes that a request must win. `manifest` is the manifest of the target group."""
+    everyone = Vote(TARGET, manifest.node_ids, manifest.participants)
+    if intent.source is None or intent.type == REFRESH:
+        return (everyone,)
+    needed = of_source(
+        intent.type,
+        intent.source.threshold,
+        intent.source.participants,
+        policy,
+        intent.readings,
+        intent.min_software,
+    )
+    source = Vote(SOURCE, intent.eligible, needed)
+    if intent.type in (POLICY_CHANGE, SIGN, EXPORT, ERASE):
+        return (source,)
+    if intent.type == ROLE_CHANGE:
+        return (source, Vote(TARGET, manifest.node_ids, manifest.threshold))  # R16
+    return (source, everyone)
+
+
+def of_source(
+    type: str,
+    threshold: int,
+    holders: int,
+    policy: VaultPolicy,
+    payloads: Iterable[Reading],
+    min_software: str = DECODING_SINCE,
+) -> int:
+    """Return how many source holders must approve a request of this type.
+
+    `threshold` and `holders` are t and n of the source group, and `payloads` is what a Sign request signs. If
+    older nodes may take part, their count for the spending tiers must be met too. The current count always
+    applies, so a low `min_software` can only raise the number.
+    """
+    current, legacy = tier_approvals(policy, tuple(payloads))  # R35
+    if version_of(min_software) >= version_of(DECODING_SINCE):
+        legacy = 0
+    # The result is never below the protocol's threshold, whatever the policy says.
+    return max(threshold, policy.approvals(type, holders), current, legacy)
+
+
+def tier_approvals(policy: VaultPolicy, payloads: Sequence[Reading]) -> tuple[int, int]:
+    """Return the approvals that the spending tiers require by the current decoding, and by that of 0.2.0."""
+    return (
+        policy.approvals_to_pay(effect for each in payloads for effect in each.effects),
+        policy.approvals_to_pay(effect for each in payloads for effect in each.legacy_effects),
+    )
+
+
+def voters(all_votes: tuple[Vote, ...]) -> tuple[str, ...]:
+    """Return the node ids of all voters without duplicates, source holders first."""
+    return tuple(dict.fromkeys(node_id for vote in all_votes for node_id in vote.node_ids))

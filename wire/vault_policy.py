@@ -1,0 +1,140 @@
+"""The policy document of a vault, whose hash is part of every intent (R12)."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Annotated
+
+from chains.amounts import Amounts, within
+from chains.decoders.effects import Effect
+from mpc.encoding import tagged_hash
+from wire.address_book import EMPTY, Book
+from wire.fields import Fields, WireError
+from wire.intent import EXPORT, MAX_LIFETIME_MS, POLICY_CHANGE, TYPES
+from wire.manifest import MAX_PARTICIPANTS
+from wire.record import Form, Id, OptionalHash, Record, integer, one, several
+from wire.spending import amounts, total
+
+# The possible creators of a request: members by their role, and service accounts ("robot"), whose API keys
+# belong to no member.
+CREATORS = ("admin", "operator", "approver", "robot")
+# A single approval never decides anything.
+LEAST_APPROVALS = 2
+MAX_GRACE_MS = 90 * 24 * 3600 * 1000
+MAX_SPENDING = 16
+_TAG = "quorate/policy/v1"
+
+
+def _creators(fields: Fields, name: str) -> dict[str, tuple[str, ...]]:
+    entries, path = fields.take(name), fields.path(name)
+    allowed = Fields(entries, path)
+    if unknown := set(entries) - set(TYPES):
+        raise WireError(f"{path}.{min(unknown)}", "is no request type")
+    # The result follows the order of `TYPES`, so that equal policies compare equal whatever their input order
+    # was.
+    return {type: allowed.texts(type, choices=CREATORS) for type in TYPES if type in entries}
+
+
+_CREATORS = Form(_creators, lambda creators: {type: list(who) for type, who in creators.items()})
+_APPROVALS = integer(low=LEAST_APPROVALS, high=MAX_PARTICIPANTS)
+
+
+@dataclass(frozen=True)
+class Spending(Record):
+    """A spending tier.
+
+    A Sign request that pays more than `above` in any one symbol needs `approvals` source holders.
+    """
+
+    above: Annotated[Amounts, amounts(one_form=True)]
+    approvals: Annotated[int, _APPROVALS]
+
+
+@dataclass(frozen=True)
+class VaultPolicy(Record):
+    """One version of a vault's rules. Each new version is approved under the previous version.
+
+    * `creators` maps each request type to those who may request it. A missing type is not allowed.
+    * `request_lifetime` is the time from a request's creation to its expiry, in milliseconds.
+    * `required_approvals` is the number of source holders who must approve, at least `LEAST_APPROVALS`. The
+      protocol's threshold applies if it is higher.
+    * `export_approvals` is that number for an Export and for a PolicyChange. A policy that allows Export must
+      set it.
+    * `erase_grace` is how long a retired share is retained after its successor's certificate, in milliseconds
+      (R26).
+    * `shared_nodes` tells whether one node may hold shares in several groups of the vault.
+    * `book` is the address book, and `spending` requires more approvals for larger payments (R35).
+    * `predecessor` is the hash of the policy that this one replaces, and is empty for the first policy.
+    """
+
+    NAME, VERSION = "policy", 1
+    # The limit is low because every request carries the policy.
+    MAX_BYTES = 1 << 16
+
+    vault_id: Id
+    creators: Annotated[Mapping[str, tuple[str, ...]], _CREATORS]
+    request_lifetime: Annotated[int, integer(low=60_000, high=MAX_LIFETIME_MS)]
+    required_approvals: Annotated[int, _APPROVALS]
+    erase_grace: Annotated[int, integer(high=MAX_GRACE_MS)]
+    shared_nodes: bool
+    predecessor: OptionalHash = b""
+    export_approvals: Annotated[int, replace(_APPROVALS, sparse=True)] = 0
+    book: Annotated[Book, one(Book, sparse=True)] = EMPTY
+    spending: Annotated[tuple[Spending, ...], replace(several(Spending, MAX_SPENDING), sparse=True)] = ()
+
+    @property
+    def request_types(self) -> tuple[str, ...]:
+        """Return the request types that the policy allows."""
+        return tuple(self.creators)
+
+    def approvals(self, type: str, holders: int) -> int:
+        """Return how many of the `holders` source holders must approve a request of this type."""
+        if type == EXPORT:
+            return max(self.required_approvals, self.export_approvals)
+        if type == POLICY_CHANGE:
+            # A policy change needs the highest number in the policy. Otherwise fewer holders could lower that
+            # number, and then export or pay. The number is capped at the group's size, or the policy could
+            # never change.
+            highest = max(self.export_approvals, *(tier.approvals for tier in self.spending), 0)
+            return max(self.required_approvals, min(highest, holders))
+        return self.required_approvals
+
+    def approvals_to_pay(self, effects: Iterable[Effect]) -> int:
+        """Return how many source holders the spending tiers require for these effects (R35).
+
+        Return 0 if no tier applies. Effects whose total is unknown could pay anything, so they exceed every
+        tier.
+        """
+        if not self.spending:
+            return 0
+        paid = total(effects, self.book)
+        return max(
+            (tier.approvals for tier in self.spending if paid is None or not within(paid, tier.above)),
+            default=0,
+        )
+
+    def hash(self) -> bytes:
+        return self._hash
+
+    @cached_property
+    def _hash(self) -> bytes:
+        return policy_hash(self.encode())
+
+    def check(self, fields: Fields) -> None:
+        if bool(self.export_approvals) != (EXPORT in self.creators):
+            raise WireError(
+                fields.path("export_approvals"), "must be there if somebody may ask for an Export"
+            )
+        for position, tier in enumerate(self.spending):
+            path = f"{fields.path('spending')}[{position}].above"
+            if unknown := sorted(set(tier.above) - self.book.symbols):
+                raise WireError(f"{path}.{unknown[0]}", "is no coin, and no token in the book")
+            if not self.book.coins(tier.above):
+                raise WireError(
+                    path, "names no coin in which fees are paid, as ETH: every payment would be above it"
+                )
+
+
+def policy_hash(encoded: bytes) -> bytes:
+    """Return the 32-byte hash of a canonically encoded policy."""
+    return tagged_hash(_TAG, encoded)
